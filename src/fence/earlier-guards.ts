@@ -2,7 +2,7 @@ import { constants, type Stats } from 'node:fs'
 import { open, readdir, readFile, stat } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { isOurs } from '../files/own-file.ts'
-import { type LeaseRecord, parseLeaseRecord, RECORD_BYTES } from './lease-file.ts'
+import { type LeaseRecord, parseLeaseRecord, RECORD_BYTES, readAt } from './lease-file.ts'
 
 /** The name of the guard's program, such as `guard-linux-x64`. */
 const PROGRAM = /^guard-linux-\w+$/
@@ -48,9 +48,7 @@ async function recordIn(path: string): Promise<LeaseRecord | null> {
   const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK).catch(() => null)
   if (!file) return null
   try {
-    const buffer = Buffer.alloc(RECORD_BYTES)
-    const { bytesRead } = await file.read(buffer, 0, RECORD_BYTES, 0)
-    return parseLeaseRecord(buffer.subarray(0, bytesRead))
+    return parseLeaseRecord(await readAt(file, 0, RECORD_BYTES))
   } finally {
     await file.close()
   }

@@ -88,9 +88,10 @@ export function parsePeerRecord(buffer: Buffer): PeerRecord | null {
   return record && { ...record, killAfterMs: buffer.readUInt32LE(20) }
 }
 
-function checksumOf(buffer: Buffer): bigint {
+/** The XOR of all words of a record but the last. */
+export function checksumOf(buffer: Buffer, bytes = RECORD_BYTES): bigint {
   let check = 0n
-  for (let at = 0; at < RECORD_BYTES - 8; at += 8) check ^= buffer.readBigUInt64LE(at)
+  for (let at = 0; at < bytes - 8; at += 8) check ^= buffer.readBigUInt64LE(at)
   return check
 }
 
@@ -115,10 +116,7 @@ export class LeaseFile {
   /** `null`: the file is missing, or has no valid record. @throws ForeignFileError */
   async read(): Promise<LeaseRecord | null> {
     this.#open ??= await this.#openExisting()
-    if (!this.#open) return null
-    const buffer = Buffer.alloc(RECORD_BYTES)
-    const { bytesRead } = await this.#open.handle.read(buffer, 0, RECORD_BYTES, 0)
-    return parseLeaseRecord(buffer.subarray(0, bytesRead))
+    return this.#open && parseLeaseRecord(await readAt(this.#open.handle, 0, RECORD_BYTES))
   }
 
   /** The whole record goes into one write, so that a reader sees either the old record or the new one. */
@@ -158,4 +156,10 @@ export class LeaseFile {
 
 function isMissing(error: unknown): boolean {
   return (error as NodeJS.ErrnoException).code === 'ENOENT'
+}
+
+/** The result is shorter than `bytes` where the file ends. */
+export async function readAt(file: FileHandle, position: number, bytes: number): Promise<Buffer> {
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(bytes), 0, bytes, position)
+  return buffer.subarray(0, bytesRead)
 }

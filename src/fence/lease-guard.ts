@@ -7,7 +7,6 @@ import type { Clock } from '../ports/clock.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Log } from '../ports/log.ts'
 import { raiseAutogroup } from '../system/priority.ts'
-import { BootClock } from './boot-clock.ts'
 import { earlierGuards } from './earlier-guards.ts'
 import { GuardClock } from './guard-clock.ts'
 import { LeaseFile, type LeaseRecord } from './lease-file.ts'
@@ -61,7 +60,8 @@ export class LeaseGuard implements Fence {
   readonly #deps: LeaseGuardDeps
   readonly #file: LeaseFile
   readonly #guardClock: GuardClock
-  readonly #bootClock: BootClock
+  /** The boot clock minus the agent's clock, as measured at the last write of a deadline. */
+  #bootOffsetMs: number
   #child: ChildProcess | null = null
   #firesAt: Instant | null = null
   /** The last record that this agent wrote. The guard still acts on it even if the agent cannot read the file any more. */
@@ -84,7 +84,7 @@ export class LeaseGuard implements Fence {
     this.#deps = deps
     this.#file = new LeaseFile(options.file)
     this.#guardClock = new GuardClock(options.program)
-    this.#bootClock = new BootClock(deps.clock, () => this.#guardClock.now())
+    this.#bootOffsetMs = this.#guardClock.now() - deps.clock.now()
     // A guard program that cannot run is reported at once, so that a standby shows the problem before it has to lead.
     this.#reportProblem(this.#guardClock.problem())
   }
@@ -236,9 +236,13 @@ export class LeaseGuard implements Fence {
     const server = this.#deps.postmaster()
     if (!server) return false
     const firesAt = later(leaseEnd, -this.#options.safetyMarginMs)
+    // The agent's clock stands still while the host sleeps, and the boot clock does not, so the offset only grows. With
+    // the offset that was measured before, a deadline may come too early after a sleep, but never too late.
+    const deadlineMs = firesAt + this.#bootOffsetMs
+    this.#bootOffsetMs = this.#guardClock.now() - this.#deps.clock.now()
     const record = {
       generation: this.#generation,
-      deadlineMs: this.#bootClock.translate(firesAt),
+      deadlineMs,
       pid: server.pid,
       startTicks: server.startTicks,
       sequence: ++this.#sequence,

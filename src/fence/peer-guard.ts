@@ -15,7 +15,7 @@ import type { Echo, EchoTerms, PeerGuard } from '../ports/peer-lease.ts'
 import { raiseAutogroup } from '../system/priority.ts'
 import { type EchoClient, echoedUntil, startEcho } from './echoes.ts'
 import { GuardClock } from './guard-clock.ts'
-import { moveDeadline, type PeerRecord, parsePeerRecord, printPeerRecord, RECORD_BYTES } from './lease-file.ts'
+import { moveDeadline, type PeerRecord, parsePeerRecord, printPeerRecord, RECORD_BYTES, readAt } from './lease-file.ts'
 import type { LeaseGuardDeps, LeaseGuardOptions } from './lease-guard.ts'
 
 type Options = Pick<LeaseGuardOptions, 'program' | 'file'>
@@ -76,18 +76,12 @@ export class PeerLeaseGuard implements PeerGuard {
     const path = await this.#path().catch(() => null)
     const file = path === null ? null : await openOwn(path, 'update').catch(() => null)
     if (path === null || !file) return null
-    const { buffer } = await file.read(Buffer.alloc(RECORD_BYTES), 0, RECORD_BYTES, 0)
-    const record = parsePeerRecord(buffer)
+    const record = parsePeerRecord(await readAt(file, 0, RECORD_BYTES))
     if (record && record.deadlineMs !== 0 && this.#isRunningPostmaster(record)) {
       // An inherited lease is never extended (`printed: null`), so it needs no offset between the clocks.
       this.#binding = { path, file, offsetMs: 0, record, printed: null, watcher: null, echoes: [] }
-      const { buffer: text, bytesRead } = await file.read(
-        Buffer.alloc(TERMS_AREA.maxBytes),
-        0,
-        TERMS_AREA.maxBytes,
-        TERMS_AREA.at,
-      )
-      return { terms: parseLeaseTerms(parseJson(text.toString('utf8', 0, bytesRead))) }
+      const terms = await readAt(file, TERMS_AREA.at, TERMS_AREA.maxBytes)
+      return { terms: parseLeaseTerms(parseJson(terms.toString('utf8'))) }
     }
     await file.close()
     await rm(path, { force: true })

@@ -5,7 +5,7 @@
 import { rm, rmdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { openOwn } from '../files/own-file.ts'
-import { parseLeaseRecord, RECORD_BYTES } from './lease-file.ts'
+import { checksumOf, parseLeaseRecord, RECORD_BYTES, readAt } from './lease-file.ts'
 
 /** The lease guard has killed a server. */
 export interface GuardKill {
@@ -24,9 +24,7 @@ export async function takeGuardKill(leaseFile: string): Promise<GuardKill | null
   const file = await openOwn(leaseFile, 'update').catch(() => null)
   if (!file) return null
   try {
-    const buffer = Buffer.alloc(BYTES)
-    const { bytesRead } = await file.read(buffer, 0, BYTES, RECORD_BYTES)
-    const strike = bytesRead === BYTES ? parseStrike(buffer) : null
+    const strike = parseStrike(await readAt(file, RECORD_BYTES, BYTES))
     if (strike) await file.truncate(RECORD_BYTES)
     return strike
   } catch {
@@ -47,17 +45,15 @@ async function isIdle(leaseFile: string): Promise<boolean> {
   const file = await openOwn(leaseFile, 'read').catch(() => null)
   if (!file) return false
   try {
-    const buffer = Buffer.alloc(RECORD_BYTES + BYTES)
-    const { bytesRead } = await file.read(buffer, 0, buffer.length, 0)
-    return bytesRead === RECORD_BYTES && parseLeaseRecord(buffer)?.deadlineMs === 0
+    const buffer = await readAt(file, 0, RECORD_BYTES + BYTES)
+    return buffer.length === RECORD_BYTES && parseLeaseRecord(buffer)?.deadlineMs === 0
   } finally {
     await file.close()
   }
 }
 
 function parseStrike(buffer: Buffer): GuardKill | null {
-  let check = 0n
-  for (let at = 0; at < BYTES - 8; at += 8) check ^= buffer.readBigUInt64LE(at)
-  if (buffer.readUInt32LE(0) !== MAGIC || buffer.readBigUInt64LE(BYTES - 8) !== check) return null
+  if (buffer.length < BYTES || buffer.readUInt32LE(0) !== MAGIC) return null
+  if (buffer.readBigUInt64LE(BYTES - 8) !== checksumOf(buffer, BYTES)) return null
   return { atMs: Number(buffer.readBigUInt64LE(8)), pid: buffer.readUInt32LE(16) }
 }

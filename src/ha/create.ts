@@ -5,7 +5,7 @@ import { Alarm } from './alarm.ts'
 import { NO_BOOTSTRAP } from './bootstrap/bootstrap.ts'
 import { NO_DIVERGENCE } from './data/divergence.ts'
 import { NO_FREE_LOCK } from './leadership/facts/free-lock.ts'
-import { noConsent } from './lease/failsafe.ts'
+import { NO_FAILSAFE_OUTAGE } from './lease/failsafe.ts'
 import { NO_LEASE } from './lease/lease.ts'
 import { NO_POSITION } from './local-server.ts'
 import { LongActions } from './long-action.ts'
@@ -66,7 +66,8 @@ export function newMemory(
     outdated: NOT_OUTDATED,
     partner: PARTNER_NOT_ASKED,
     rejoinRefusal: null,
-    failsafe: noConsent(startedAt),
+    failsafe: NO_FAILSAFE_OUTAGE,
+    consent: { agentStartedAt: startedAt, given: null, lastRelease: null },
     scheduledRestart: null,
     sync: NO_SYNC_MEMORY,
     slotsSeen: new Map(),

@@ -4,7 +4,7 @@
  */
 
 import { EMPTY_VIEW } from '../cluster/keys/view.ts'
-import { beginCycle } from './local-server.ts'
+import { rememberPreviousLsn } from './local-server.ts'
 import { publishMember } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
 import { beginProgressWatch, mustLetLockExpire, watchProgress } from './progress/watch.ts'
@@ -51,7 +51,7 @@ async function guarded(ha: Pick<Ha, 'log'>, work: () => Promise<CycleResult>): P
 
 async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   const { memory, sql } = ha
-  beginCycle(memory)
+  rememberPreviousLsn(memory)
   ha.alarm.forget()
   sql.forgetObservation()
   beginProgressWatch(ha)

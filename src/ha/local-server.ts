@@ -1,8 +1,9 @@
 /**
- * Queries the local PostgreSQL, and remembers its WAL position and timeline for elections and for the member key. After a restart a standby reports
- * only what it has replayed, which can be less than the WAL on its disk. So an election needs a proof of where that WAL ends: the standby has
- * replayed all of that WAL and has asked for more, or the agent has read the files. A proof holds for one run of the server, which ends with a stop
- * or a backend crash.
+ * Queries the local PostgreSQL. Each answer also updates `memory.position`, which elections and the member key use.
+ *
+ * After a restart a standby reports only what it has replayed, which can be less than the WAL on its disk. So an
+ * election needs a proof of where that WAL ends: the standby has replayed all of it and has asked for more, or the
+ * agent has read the files. A proof holds for one run of the server, which ends with a stop or a backend crash.
  */
 import { slotName } from '../cluster/connections/slot-name.ts'
 import { isStarting } from '../cluster/instance.ts'
@@ -15,33 +16,24 @@ import type { Observation } from '../ports/postgres-sql.ts'
 import type { Memory, OwnPosition } from './memory.ts'
 import type { Cycle, Ha } from './world.ts'
 
-export const NO_POSITION: OwnPosition = { lsn: null, previousLsn: null, timeline: null, proof: null, measuring: null }
+export const NO_POSITION: OwnPosition = {
+  lsn: null,
+  previousLsn: null,
+  timeline: null,
+  proof: null,
+  measuringRun: null,
+}
 
 type PositionMemory = Pick<Memory, 'position'>
 
 /** What a query of the local server needs. */
 export type ServerScope = Pick<Cycle, 'postgres' | 'sql' | 'memory' | 'signal'>
 
-function change(memory: PositionMemory, changes: Partial<OwnPosition>): void {
-  memory.position = { ...memory.position, ...changes }
-}
-
-/** Remembers the position of the previous cycle, from which an election sees whether WAL still arrives. */
-export function beginCycle(memory: PositionMemory): void {
-  change(memory, { previousLsn: memory.position.lsn })
-}
-
 /** Queries the running server once per cycle, and remembers its WAL position. `null`: it cannot be queried now. */
 export async function observeServer(c: ServerScope): Promise<Observation | null> {
   if (!c.postgres.isAlive()) return null
   const outcome = await c.sql.observe(c.signal)
   return outcome.kind === 'observed' ? rememberPosition(c.memory, outcome.observation) : null
-}
-
-function rememberPosition(memory: PositionMemory, seen: Observation): Observation {
-  change(memory, { lsn: walPosition(seen) })
-  correctTimeline(memory, seen)
-  return seen
 }
 
 /**
@@ -67,29 +59,21 @@ export async function isPrimaryOrPromoting(c: ServerScope & Pick<Cycle, 'log'>):
   return (c.postgres.isAlive() && c.postgres.role === 'promoted') || isPrimary(c)
 }
 
-/** The server's WAL position, for lag and progress. An election needs the proven `WalEnd` instead. */
-export function walPosition(seen: Observation): Lsn {
-  return seen.inRecovery ? maxLsn(seen.receivedLsn, seen.replayedLsn) : seen.primaryLsn
+// What is remembered between the queries.
+
+function updatePosition(memory: PositionMemory, changes: Partial<OwnPosition>): void {
+  memory.position = { ...memory.position, ...changes }
 }
 
-/** Whether WAL has arrived since the previous cycle. */
-export function isReceiving({ position }: Pick<Memory, 'position'>, seen: Observation | null): boolean {
-  return seen?.walReceiver?.status === 'streaming' && walPosition(seen) > (position.previousLsn ?? walPosition(seen))
+/** An election sees from the position of the previous cycle whether WAL still arrives. */
+export function rememberPreviousLsn(memory: PositionMemory): void {
+  updatePosition(memory, { previousLsn: memory.position.lsn })
 }
 
-/**
- * Whether this standby streams from `member`. The sender's address is compared, because a WAL receiver still reports `streaming` while it waits
- * for a lost primary.
- */
-export function streamsFrom({ walReceiver }: Observation, member: Member): boolean {
-  const { host, port } = memberAddress(member)
-  const sender = walReceiver?.status === 'streaming' ? walReceiver.sender : null
-  return sender?.host.toLowerCase() === host && Number(sender?.port) === port
-}
-
-/** Call this when a promotion begins, because from then on the next commit may be on another timeline. */
-export function forgetTimeline(memory: PositionMemory): void {
-  change(memory, { timeline: null })
+function rememberPosition(memory: PositionMemory, seen: Observation): Observation {
+  updatePosition(memory, { lsn: walPosition(seen) })
+  rememberTimeline(memory, seen)
+  return seen
 }
 
 /**
@@ -97,10 +81,15 @@ export function forgetTimeline(memory: PositionMemory): void {
  * each observation corrects the remembered one, even during a DCS outage. A member that reported too old a timeline would give its vote to
  * one that lacks its commits.
  */
-export function correctTimeline(memory: PositionMemory, seen: Observation): void {
-  change(memory, { timeline: seen.inRecovery ? (streamedTimeline(seen) ?? memory.position.timeline) : null })
+export function rememberTimeline(memory: PositionMemory, seen: Observation): void {
+  updatePosition(memory, { timeline: seen.inRecovery ? (streamedTimeline(seen) ?? memory.position.timeline) : null })
   // A standby that streams has replayed all of its `pg_wal`, so its reported position is the end of its WAL.
   if (streamedTimeline(seen) !== null) recordProvenWalEnd(memory, seen, observedWalEnd(seen))
+}
+
+/** Call this when a promotion begins, because from then on the next commit may be on another timeline. */
+export function forgetTimeline(memory: PositionMemory): void {
+  updatePosition(memory, { timeline: null })
 }
 
 /**
@@ -110,20 +99,12 @@ export function correctTimeline(memory: PositionMemory, seen: Observation): void
 export function recordProvenWalEnd(memory: PositionMemory, seen: Observation, end: WalEnd | null): void {
   const run = runOf(seen)
   // A slow measurement from before a restart must not replace the proof for the server that runs now.
-  if (end !== null && memory.position.proof?.run !== run) change(memory, { proof: { run, end }, measuring: null })
+  if (end !== null && memory.position.proof?.run !== run)
+    updatePosition(memory, { proof: { run, end }, measuringRun: null })
 }
 
-/** Records for which run of the server the agent is reading `pg_wal` to find its end; `null`: it is not reading. */
-export function noteMeasuring(memory: PositionMemory, run: string | null): void {
-  change(memory, { measuring: run })
-}
-
-/**
- * The timeline that the WAL receiver streams; `null` if it does not stream, because it may then name a timeline that it has asked for but cannot
- * get.
- */
-export function streamedTimeline({ walReceiver }: Observation): Timeline | null {
-  return walReceiver?.status === 'streaming' ? walReceiver.timeline : null
+export function setMeasuringRun(memory: PositionMemory, run: string | null): void {
+  updatePosition(memory, { measuringRun: run })
 }
 
 /**
@@ -140,14 +121,43 @@ export async function learnTimeline(
   const streamed = streamedTimeline(seen)
   const queriedTimeline = streamed === null ? await c.sql.identifyTimeline(signal) : null
   const timeline = streamed ?? queriedTimeline ?? c.memory.position.timeline
-  change(c.memory, { timeline: isPromoting ? null : timeline })
+  updatePosition(c.memory, { timeline: isPromoting ? null : timeline })
   recordProvenWalEnd(c.memory, seen, observedWalEnd(seen))
-  // The call above records a proof only if the standby has replayed all of its `pg_wal`, because `observedWalEnd` is `null` until then.
   const { proof } = c.memory.position
   // The queried timeline is that of the replay. It is kept with the replayed position, and this member's vote reports the two together.
   if (queriedTimeline !== null && proof?.run === runOf(seen))
-    change(c.memory, { proof: { ...proof, replayed: { lsn: seen.replayedLsn, timeline: queriedTimeline } } })
+    updatePosition(c.memory, { proof: { ...proof, replayed: { lsn: seen.replayedLsn, timeline: queriedTimeline } } })
   return timeline
+}
+
+// What one observation shows.
+
+/** The server's WAL position, for lag and progress. An election needs the proven `WalEnd` instead. */
+export function walPosition(seen: Observation): Lsn {
+  return seen.inRecovery ? maxLsn(seen.receivedLsn, seen.replayedLsn) : seen.primaryLsn
+}
+
+/**
+ * The timeline that the WAL receiver streams; `null` if it does not stream, because it may then name a timeline that it has asked for but cannot
+ * get.
+ */
+export function streamedTimeline({ walReceiver }: Observation): Timeline | null {
+  return walReceiver?.status === 'streaming' ? walReceiver.timeline : null
+}
+
+/**
+ * Whether this standby streams from `member`. The sender's address is compared, because a WAL receiver still reports `streaming` while it waits
+ * for a lost primary.
+ */
+export function streamsFrom({ walReceiver }: Observation, member: Member): boolean {
+  const { host, port } = memberAddress(member)
+  const sender = walReceiver?.status === 'streaming' ? walReceiver.sender : null
+  return sender?.host.toLowerCase() === host && Number(sender?.port) === port
+}
+
+/** Whether WAL has arrived since the previous cycle. */
+export function isReceiving({ position }: Pick<Memory, 'position'>, seen: Observation | null): boolean {
+  return seen?.walReceiver?.status === 'streaming' && walPosition(seen) > (position.previousLsn ?? walPosition(seen))
 }
 
 /** The position of every slot, for the `status` key and for failsafe requests. This member's own slot gets the server's WAL position. */

@@ -17,7 +17,7 @@ import { isUnrepaired } from './data/comparison-plan.ts'
 import { hasWalPastFork, reportDeadTimeline } from './data/dead-timeline.ts'
 import { CLAIM_KEY } from './data/rebuild-turn.ts'
 import { isLeader } from './lease/lease.ts'
-import { correctTimeline, learnTimeline } from './local-server.ts'
+import { learnTimeline, rememberTimeline } from './local-server.ts'
 import type { Memory, OwnReport } from './memory.ts'
 import { reportArchiving } from './retention/archiving.ts'
 import { reportForeignSenders } from './sync/foreign-senders.ts'
@@ -169,7 +169,7 @@ async function walPositionFields(
   updateReport(ha.memory, { archive: reportArchiving(ha, observation) })
   ha.problems.report('checksum_failures', observation.checksumFailures ? {} : null, (text) => ha.log.error(text))
   // The timeline that the agent remembers for this server may be outdated after a promotion.
-  correctTimeline(ha.memory, observation)
+  rememberTimeline(ha.memory, observation)
   if (!observation.inRecovery) {
     updateReport(ha.memory, { isPastFork: false })
     return {

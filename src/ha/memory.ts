@@ -11,7 +11,7 @@ import type { Timeline } from '../cluster/wal/timeline.ts'
 import type { IncompleteWalMarker, WalProof } from '../cluster/wal/wal-end.ts'
 import type { WalOnDisk } from '../ports/control.ts'
 import type { DcsTrust } from './leadership/facts/dcs-trust.ts'
-import type { Failsafe } from './state/consent.ts'
+import type { PrimaryFailsafe, StandbyConsent } from './state/consent.ts'
 import type { Divergence } from './state/divergence.ts'
 import type { FreeLock } from './state/free-lock.ts'
 import type { Partner, RejoinRefusal } from './state/partner.ts'
@@ -64,8 +64,9 @@ export interface Memory {
   partner: Partner
   /** Why this member cannot rejoin the partner site: its old data cannot be kept beside a new copy. */
   rejoinRefusal: RejoinRefusal | null
-  /** The consent by which a primary goes on without the DCS in failsafe mode. */
-  failsafe: Failsafe
+  /** Failsafe mode, as the primary that goes on without the DCS, and as a standby that consents to that. */
+  failsafe: PrimaryFailsafe
+  consent: StandbyConsent
   scheduledRestart: ScheduledRestart | null
   sync: SyncMemory
   /** When each replication slot was last seen on the leader. */
@@ -124,11 +125,8 @@ export interface OwnPosition {
    * The end of this standby's WAL, once it is known for certain. It is set only after `timeline` has been updated to the timeline of that position.
    */
   readonly proof: WalProof | null
-  /**
-   * Identifies the run of the server (since its last start or backend crash) for which the agent is now reading `pg_wal` to find the end of the WAL;
-   * `null`: no such read is under way.
-   */
-  readonly measuring: string | null
+  /** The run of the server for which the agent is now reading `pg_wal` to find its end. */
+  readonly measuringRun: string | null
 }
 
 /** Whether this data directory may lack WAL that its member has confirmed. Written only by data/incomplete-wal.ts. */
@@ -168,8 +166,15 @@ export interface ServerStart {
   /** A standby that could not start is not started again before this time. */
   readonly againAt: Instant
   readonly crashRecovery: CrashRecovery
-  /** Where the WAL of a server that is about to start ends; `null`: no start is due, or the end is unknown. */
+  /**
+   * Where the WAL of a server that is about to start ends. It is `unread` until a cycle has decided whether a start is
+   * due, and `null` if none is or the end is unknown.
+   */
   readonly walOnDisk: WalOnDisk | 'unread' | null
+  /** When the timeline of a starting standby was last compared with the leader's. */
+  readonly timelineCheckedAt: Instant
+  /** The cluster's timeline for which a standby that was stuck at the fork has been restarted. */
+  readonly restartedFor: Timeline | null
 }
 
 /** The state of this member's promotion, from winning the lock until its server is a primary. Written only in promotion/. */

@@ -92,12 +92,11 @@ export function serverAt(name: string, { host, port }: { readonly host: string; 
 export function withStandbyCommands(c: Pick<Cycle, 'settings'>, upstream: Upstream): Upstream {
   const { standbyCluster } = c.settings
   if (!standbyCluster || upstream.kind === 'remote') return upstream
+  const { restoreCommand, archiveCleanupCommand } = standbyCluster
   return {
     ...upstream,
-    ...(standbyCluster.restoreCommand !== null ? { restoreCommand: standbyCluster.restoreCommand } : {}),
-    ...(standbyCluster.archiveCleanupCommand !== null
-      ? { archiveCleanupCommand: standbyCluster.archiveCleanupCommand }
-      : {}),
+    ...(restoreCommand !== null && { restoreCommand }),
+    ...(archiveCleanupCommand !== null && { archiveCleanupCommand }),
   }
 }
 

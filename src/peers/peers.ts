@@ -59,21 +59,8 @@ const LINGER_MS = 2000
 const LIVENESS_RETRIES = 3
 const FAILSAFE_RETRIES = 1
 
-export function createPeers(
-  options: PeersOptions,
-  deps: PeersDeps,
-): Peers & Pick<Insight, 'ask'> & { heartbeat: HeartbeatClient['post']; close(): void } {
-  const { client, cacert, credentials, userAgent } = options
-  const files = { cacert, cert: client.certfile, key: client.keyfile, keyPassword: client.keyfilePassword }
-  // The host name is not verified, because members are often reached by addresses that no certificate names. Without `ctl.cacert` or
-  // `ctl.certfile` nothing is verified at all, because existing clusters rely on that.
-  const tls = () => loadTls(files, client.certfile || options.mustVerify ? 'chain' : 'none')
-  const shared = { tls, credentials, userAgent }
-  return new HttpPeers(
-    createHttpClient(shared, deps.clock),
-    new HeartbeatClient('/peer-lease', shared, deps.clock),
-    deps,
-  )
+export function createPeers(options: PeersOptions, deps: PeersDeps): HttpPeers {
+  return new HttpPeers(options, deps)
 }
 
 class HttpPeers implements Peers, Pick<Insight, 'ask'> {
@@ -82,10 +69,14 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
   readonly #clock: Clock
   readonly #log: Log
 
-  constructor(http: HttpClient, heartbeats: HeartbeatClient, { clock, log }: PeersDeps) {
+  constructor({ client, cacert, credentials, userAgent, mustVerify }: PeersOptions, { clock, log }: PeersDeps) {
+    const files = { cacert, cert: client.certfile, key: client.keyfile, keyPassword: client.keyfilePassword }
+    // The host name is not verified, because members are often reached by addresses that no certificate names. Without
+    // `ctl.cacert` or `ctl.certfile` nothing is verified at all, because existing clusters rely on that.
+    const tls = () => loadTls(files, client.certfile || mustVerify ? 'chain' : 'none')
+    this.#http = createHttpClient({ tls, credentials, userAgent }, clock)
+    this.#heartbeats = new HeartbeatClient('/peer-lease', { tls, credentials, userAgent }, clock)
     this.#clock = clock
-    this.#heartbeats = heartbeats
-    this.#http = http
     this.#log = log
   }
 

@@ -201,3 +201,11 @@ export interface SlotFact {
 
 /** Why a primary refuses writes, or soon will. `read-only` means that `default_transaction_read_only` is on for the whole server. */
 export type WriteLimit = 'wraparound' | 'read-only' | 'near wraparound'
+
+/** The position that counts as this standby's confirmation under the present `synchronous_commit`. */
+export function confirmedLsn(seen: Observation, sender: WalSender): Lsn | null {
+  if (seen.synchronousCommit === 'remote_apply') return sender.replayLsn
+  return seen.synchronousCommit === 'remote_write' ? sender.writeLsn : sender.flushLsn
+}
+
+export const isSynchronous = ({ syncState }: WalSender): boolean => syncState === 'sync' || syncState === 'quorum'

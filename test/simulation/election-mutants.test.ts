@@ -25,7 +25,7 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: R
     'the winner of a quorum election is promoted without checking its voters again',
     45,
     /no acknowledged row lost/,
-    ['src/ha/leadership/promises.js', "wonBy === 'order'", 'true'],
+    ['src/ha/leadership/promises.js', 'hasWonByOrder(memory)', 'true'],
   ],
   [
     'a member that catches up from another replica asks for a replication slot that this replica lacks',

@@ -1,6 +1,11 @@
 import { type PartnerSite, parsePartnerSite, type ServerAddress, serversOf } from '../../cluster/partner-site.ts'
 import { apiOf, sitePromotion } from '../../cluster/site-promotion.ts'
-import { type LocalReplicationEnd, OtherSiteWatch } from '../../diagnostics/status/sites/other-site-watch.ts'
+import {
+  FROM_PRIMARY_SITE,
+  FROM_STANDBY_SITE,
+  type LocalReplicationEnd,
+  OtherSiteWatch,
+} from '../../diagnostics/status/sites/other-site-watch.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
 import { askPartnerAgainNow, whySiteWouldClose } from '../../ha/site/watch.ts'
 import type { Ha } from '../../ha/world.ts'
@@ -73,10 +78,11 @@ export class OtherSite {
       return {}
     }
     const { key, partner, servers } = targets
-    // `source` is the section `standby_cluster`, so it is set exactly if this is the standby site.
     const source = memory.settings.standbyCluster
     const measurements =
-      this.#measurements?.key === key ? this.#measurements : { key, watch: new OtherSiteWatch(source !== null) }
+      this.#measurements?.key === key
+        ? this.#measurements
+        : { key, watch: new OtherSiteWatch(source ? FROM_STANDBY_SITE : FROM_PRIMARY_SITE) }
     this.#measurements = measurements
     const at = clock.now()
     // In either site, the primary's WAL position is read before the standby's, so that WAL written in between does not count as lag.

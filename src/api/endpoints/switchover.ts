@@ -1,6 +1,6 @@
 import type { FailoverRequest } from '../../cluster/keys/failover-request.ts'
-import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
-import { checkFitness, couldCheckupExcuse } from '../../cluster/reports/fitness.ts'
+import { type ClusterView, lockOwner } from '../../cluster/keys/view.ts'
+import { checkFitnessAskingLeader } from '../../cluster/reports/fitness.ts'
 import { secondPrimaryRisk } from '../../cluster/second-primary.ts'
 import { type ClusterSettings } from '../../cluster/settings/settings.ts'
 import {
@@ -78,12 +78,15 @@ async function checkAndWrite(
 
   const targets =
     request.action === 'switchover' && !request.allowUnfit ? switchoverTargets({ view, settings }, request) : []
-  const fitness = checkFitness(view, targets)
-  if (
-    fitness.kind === 'refused' &&
-    !(couldCheckupExcuse(view, targets) && (await isLeaderUnchecked(view, fitness.because, call)))
-  )
-    return text(412, `switchover is not possible: ${fitness.because}`)
+  const fitness = await checkFitnessAskingLeader(view, targets, async (apiUrl) => {
+    const reply = await withRequestBudget(call, PROBE_LIMIT_MS, (budget) =>
+      call.control.insight.ask(apiUrl, { method: 'GET', endpoint: 'dashboard/member' }, budget),
+    )
+    return reply.kind === 'silent' ? null : readReport(parseJson(reply.body))
+  })
+  if (fitness.kind === 'refused') return text(412, `switchover is not possible: ${fitness.because}`)
+  if (fitness.kind === 'unchecked')
+    call.log.warning(`The switchover goes ahead, because the leader has not checked itself yet. ${fitness.because}`)
   // For a scheduled switchover, the leader names the fit member when it is due.
   if (fitness.kind === 'name' && !request.scheduledAt) {
     call.log.warning(`Switching over to ${fitness.candidate}: ${fitness.because}`)
@@ -107,19 +110,6 @@ async function checkAndWrite(
     return writeAndAwait(view, request, call)
   await prewarmCandidates(view, request, call)
   return checkAndWrite(calledAs, raw, call, true)
-}
-
-/** Whether the leader has yet to check its own libraries and collations, and so may have the candidate's defect too. */
-async function isLeaderUnchecked(view: ClusterView, defects: string, call: Call): Promise<boolean> {
-  const apiUrl = leaderMember(view)?.data.apiUrl
-  if (!apiUrl) return false
-  const reply = await withRequestBudget(call, PROBE_LIMIT_MS, (budget) =>
-    call.control.insight.ask(apiUrl, { method: 'GET', endpoint: 'dashboard/member' }, budget),
-  )
-  const isPending = reply.kind !== 'silent' && readReport(parseJson(reply.body))?.isCheckupPending === true
-  if (isPending)
-    call.log.warning(`The switchover goes ahead, because the leader has not checked itself yet. ${defects}`)
-  return isPending
 }
 
 /** Explains why the request cannot succeed now, or returns `null` if it can (spec rest-api.md 13.2). */

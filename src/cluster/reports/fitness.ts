@@ -57,6 +57,23 @@ export function checkFitness(view: ClusterView, targets: readonly string[]): Suc
 }
 
 /**
+ * `checkFitness` for a new request. Just after its agent's start, the leader has not checked its own libraries and
+ * collations, so its member key shows no defect whether or not it has one. The result is then `unchecked`, and the
+ * switchover may go ahead.
+ * @param readLeader fetches the leader's own report. It is called only if that could overturn a refusal.
+ */
+export async function checkFitnessAskingLeader(
+  view: ClusterView,
+  targets: readonly string[],
+  readLeader: (apiUrl: string) => Promise<{ readonly isCheckupPending?: boolean } | null>,
+): Promise<SuccessorCheck | { readonly kind: 'unchecked'; readonly because: string }> {
+  const check = checkFitness(view, targets)
+  const apiUrl = leaderMember(view)?.data.apiUrl
+  if (check.kind !== 'refused' || !apiUrl || !couldCheckupExcuse(view, targets)) return check
+  return (await readLeader(apiUrl))?.isCheckupPending === true ? { ...check, kind: 'unchecked' } : check
+}
+
+/**
  * Whether the leader's problem has every cause of this member's problem: each missing library, or each pair of collation versions. Texts are compared
  * only for lack of those, because members check at different times, and a database may have been created or dropped in between.
  */

@@ -3,8 +3,7 @@
  * fail or return wrong results after its promotion.
  */
 
-import { leaderMember } from '../../cluster/keys/view.ts'
-import { checkFitness, couldCheckupExcuse, takeoverDefectsText } from '../../cluster/reports/fitness.ts'
+import { checkFitnessAskingLeader, takeoverDefectsText } from '../../cluster/reports/fitness.ts'
 import { parseJson } from '../../cluster/text/json.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
 import { switchoverTargets } from '../../ha/leadership/succession/caught-up.ts'
@@ -27,24 +26,15 @@ export async function fitCandidate(
   site: string | null,
 ): Promise<string | null> {
   const targets = switchoverTargets(group, { candidate: named, ...(site ? { site } : {}) })
-  const fitness = checkFitness(group.view, targets)
-  if (fitness.kind !== 'refused') return fitness.kind === 'name' ? fitness.candidate : named
-  if (!couldCheckupExcuse(group.view, targets) || !(await isLeaderUnchecked(session, group)))
-    throw new CtlError(fitness.because)
+  const fitness = await checkFitnessAskingLeader(group.view, targets, async (apiUrl) => {
+    const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'dashboard/member', limitMs: QUICK_MS })
+    return answer.kind === 'answered' ? readReport(parseJson(answer.body)) : null
+  })
+  if (fitness.kind === 'refused') throw new CtlError(fitness.because)
+  if (fitness.kind !== 'unchecked') return fitness.kind === 'name' ? fitness.candidate : named
   for (const name of targets) {
     const defects = takeoverDefectsText(group.view, name)
     if (defects) session.log.warning(`${name} ${defects}, and the leader has not checked yet whether it does too`)
   }
   return named
-}
-
-/**
- * Whether the leader has yet to check its own libraries and collations, as just after its agent's start. Until then its member key shows no
- * problem, whether or not it has one.
- */
-async function isLeaderUnchecked(session: Session, { view }: Group): Promise<boolean> {
-  const apiUrl = leaderMember(view)?.data.apiUrl
-  if (!apiUrl) return false
-  const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'dashboard/member', limitMs: QUICK_MS })
-  return answer.kind === 'answered' && readReport(parseJson(answer.body))?.isCheckupPending === true
 }

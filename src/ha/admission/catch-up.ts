@@ -17,6 +17,7 @@ import type { PeerStatus } from '../../ports/peers.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
 import { askMembersUntil } from '../leadership/gathering/ask-members.ts'
 import { ownPosition, type PositionSources } from '../leadership/gathering/own-position.ts'
+import { hasWonByOrder } from '../lease/lease.ts'
 import { observeServer } from '../local-server.ts'
 import { syncSlots } from '../retention/slots.ts'
 import type { CatchUp } from '../state/sync.ts'
@@ -100,7 +101,7 @@ function mustCatchUp(c: Scope): boolean {
   // is still on a timeline before the one that it has reserved in `status`.
   const stillRunsAsReplica = old?.role === 'replica' && (old.timeline ?? 0) >= (view.status.timeline ?? 0)
   const oldPrimaryHasAllWal = view.status.shutdownLsn !== undefined || old?.role === 'demoted' || stillRunsAsReplica
-  return !oldPrimaryHasAllWal && !(memory.lease.isSelfAcquired && memory.freeLock.win === 'order')
+  return !oldPrimaryHasAllWal && !hasWonByOrder(memory)
 }
 
 /**

@@ -186,6 +186,8 @@ export function judgeDelayed(
   return { kind: 'give up', because: delayedText(delayed), isFinal: true }
 }
 
+const names = (standbys: readonly Standby[]): string => standbys.map(({ name }) => name).join(', ')
+
 function delayedText(delayed: readonly Standby[]): string {
   return `the replay on ${names(delayed)} is delayed or paused`
 }
@@ -195,10 +197,6 @@ function hasDiverged({ lsn, timeline }: Standby, end: CatchUpFacts['end']): bool
   if (lsn === null || timeline === null || !end?.timeline || timeline === end.timeline) return false
   if (end.timelineSwitches === null) return timeline > end.timeline
   return !end.timelineSwitches.some((left) => left.timeline === timeline && lsn <= left.switchpoint)
-}
-
-function names(standbys: readonly Standby[]): string {
-  return standbys.map(({ name }) => name).join(', ')
 }
 
 /** Converts the members' REST answers to standbys. Primaries, and members whose agent has said nothing about its server, are left out. */

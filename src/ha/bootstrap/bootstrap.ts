@@ -54,16 +54,12 @@ export const NO_BOOTSTRAP: Bootstrapping = {
   joinAborted: false,
 }
 
-function updateBootstrap(memory: Pick<Memory, 'bootstrap'>, changes: Partial<Bootstrapping>): void {
+export function updateBootstrap(memory: Pick<Memory, 'bootstrap'>, changes: Partial<Bootstrapping>): void {
   memory.bootstrap = { ...memory.bootstrap, ...changes }
 }
 
 export function setSystemIdentifier(memory: Pick<Memory, 'bootstrap'>, systemIdentifier: string | null): void {
   updateBootstrap(memory, { systemIdentifier })
-}
-
-export function recordJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
-  updateBootstrap(memory, { joinAborted: true })
 }
 
 /**
@@ -183,12 +179,8 @@ export function mustYieldBootstrap(c: EarlierDataScope & Pick<Cycle, 'memory' | 
 function whyToAbandon(c: EarlierDataScope & Pick<Cycle, 'memory' | 'settings'>): string | null {
   // The members of a standby cluster all copy the same remote data.
   const earlierData = c.settings.standbyCluster ? null : signOfEarlierData(c)
-  return whyAbandonBootstrap({
-    view: c.view,
-    holdsLock: holdsLock(c),
-    system: c.memory.bootstrap.systemIdentifier,
-    earlierData,
-  })
+  const system = c.memory.bootstrap.systemIdentifier
+  return whyAbandonBootstrap({ view: c.view, holdsLock: holdsLock(c), system, earlierData })
 }
 
 /** What the member that creates a new cluster needs. */
@@ -205,14 +197,10 @@ async function raceForInitialize(c: BootstrapScope & Pick<Cycle, 'settings' | 's
   c.problems.report('bootstrap_waits', null)
   journalAction(c, 'win initialize')
   if (settings.standbyCluster) {
-    return beginOrBusy(
-      c,
-      longAction('bootstrap_standby_leader'),
-      result('bootstrap-standby-leader'),
-      async (signal) => {
-        updateBootstrap(memory, { isSetUp: await bootstrapStandbyLeader(c, signal) })
-      },
-    )
+    const begun = result('bootstrap-standby-leader')
+    return beginOrBusy(c, longAction('bootstrap_standby_leader'), begun, async (signal) => {
+      updateBootstrap(memory, { isSetUp: await bootstrapStandbyLeader(c, signal) })
+    })
   }
   return beginOrBusy(c, longAction('bootstrap'), result('bootstrap'), async (signal) => {
     // Until the new cluster has the lock it may be abandoned for an earlier cluster, so no client's commit may be acknowledged.

@@ -19,7 +19,7 @@ import { rejoinedIfStillPending } from '../site/rejoin-plan.ts'
 import { remoteMember } from '../upstream.ts'
 import { forgetTimelinesAndLeader, reloadView, type StoreReader } from '../view-loading.ts'
 import { type Cycle, holdsLock } from '../world.ts'
-import { fillEmptyDirectory, recordJoinAborted, setSystemIdentifier } from './bootstrap.ts'
+import { fillEmptyDirectory, setSystemIdentifier, updateBootstrap } from './bootstrap.ts'
 import { replaceInitialize } from './cluster-keys.ts'
 import {
   type DataDirectoryVerdict,
@@ -76,7 +76,7 @@ export async function admitData(
 
 /** The duty of a member whose data are unusable: it stands down, and fills an empty data directory by a bootstrap or a copy. */
 export async function handleUnusableData(c: Cycle, obstacle: Obstacle): Promise<CycleResult> {
-  if (obstacle.server === 'disown') recordJoinAborted(c.memory)
+  if (obstacle.server === 'disown') updateBootstrap(c.memory, { joinAborted: true })
   if (!(await standDown(c, obstacle))) return result('stop-failed')
   return obstacle.outcome === 'fill' ? fillEmptyDirectory(c) : obstacle.outcome
 }

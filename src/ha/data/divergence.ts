@@ -29,8 +29,7 @@ export const NO_DIVERGENCE: Divergence = {
   reuse: null,
   silence: null,
   ...NOTHING_FOUND,
-  startCheckedAt: LONG_AGO,
-  restartedFor: null,
+
   ...NOTHING_TO_REPAIR,
 }
 
@@ -117,20 +116,6 @@ export function recordNoDivergence(
   obstacle: string | null = null,
 ): void {
   updateDivergence(memory, { ...NOTHING_FOUND, ...NOTHING_TO_REPAIR, clearedFor, obstacle })
-}
-
-/** Records when the timeline of a starting standby was last compared with the leader's. */
-export function setStartCheckedAt(memory: Known, startCheckedAt: Instant): void {
-  updateDivergence(memory, { startCheckedAt })
-}
-
-/** Records the timeline for which a standby that was stuck at the fork has been restarted, because a second restart would change nothing. */
-export function setRestartedFor(memory: Known, restartedFor: Divergence['restartedFor']): void {
-  updateDivergence(memory, { restartedFor })
-}
-
-export function recordSilence(memory: Known, silence: Divergence['silence']): void {
-  updateDivergence(memory, { silence })
 }
 
 export function recordRepairObstacle(memory: Known, obstacle: string): void {

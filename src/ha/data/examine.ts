@@ -14,7 +14,7 @@ import { isWalUnreadable } from '../../cluster/wal/wal-end.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { LastChange, LocalPosition, RewindSource, WalMatch } from '../../ports/postgres-recovery.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
-import type { Cycle } from '../world.ts'
+import { type Cycle, decided } from '../world.ts'
 import {
   compareHistories,
   type HistoryComparison,
@@ -31,7 +31,6 @@ import {
   recordDivergence,
   recordNoDivergence,
   recordRepairObstacle,
-  recordSilence,
   updateDivergence,
 } from './divergence.ts'
 
@@ -117,7 +116,7 @@ export async function compareWithLeader(
   c: Scope & Pick<Cycle, 'identity' | 'journal' | 'log'>,
   source: Upstream,
 ): Promise<void> {
-  const { memory, recovery, log, journal, clock } = c
+  const { memory, recovery, log, clock } = c
   if (source.kind === 'member' && source.member.data.role !== 'primary') return
   const name = upstreamName(source)
   const [{ silence }, askedAt] = [memory.divergence, clock.now()]
@@ -133,7 +132,7 @@ export async function compareWithLeader(
     log[leader.refused ? 'warning' : 'info'](text)
     if (leader.refused) recordRepairObstacle(memory, leader.reason)
     else if (elapsedMs(askedAt, clock.now()) >= SILENT_MS)
-      recordSilence(memory, { leader: name, until: later(clock.now(), SOURCE_ANSWER_MS) })
+      updateDivergence(memory, { silence: { leader: name, until: later(clock.now(), SOURCE_ANSWER_MS) } })
     return adjustReuseWait(c, source, leader)
   }
   if (leader.kind === 'in-recovery') {
@@ -160,16 +159,12 @@ export async function compareWithLeader(
   const finding = { ...comparedWith, fork: found.switchpoint, numberUsedTwice, misleadsRewind: misleads, loss }
   if (found.needed) recordDivergence(memory, finding)
   else recordNoDivergence(memory, comparedWith)
-  journal.record({
-    kind: 'decided',
-    what: found.needed ? 'history diverged' : 'history is a prefix of the leader',
-    detail: {
-      because: found.because,
-      localTimeline: local.timeline,
-      localLsn: local.lsn,
-      leaderTimeline: leader.timeline,
-      switchpoint: found.switchpoint,
-    },
+  decided(c, found.needed ? 'history diverged' : 'history is a prefix of the leader', {
+    because: found.because,
+    localTimeline: local.timeline,
+    localLsn: local.lsn,
+    leaderTimeline: leader.timeline,
+    switchpoint: found.switchpoint,
   })
   // The WAL that will be discarded is named first, and then the reason for a new copy.
   if (loss) log.warning(lossText(loss, name))

@@ -76,19 +76,9 @@ export interface SlowStartFacts {
   readonly grantedMs: number | null
 }
 
-interface StartTimeLeft {
-  readonly leftMs: number
-  /** Fast failover may end the wait earlier. */
-  readonly mayBeCutShort: boolean
-}
-
-export function startTimeLeft({
-  action,
-  state,
-  waitedMs,
-  primaryStartTimeoutMs,
-  grantedMs,
-}: SlowStartFacts): StartTimeLeft {
+/** @returns also whether fast failover may end the wait earlier */
+export function startTimeLeft(facts: SlowStartFacts): { readonly leftMs: number; readonly mayBeCutShort: boolean } {
+  const { action, state, waitedMs, primaryStartTimeoutMs, grantedMs } = facts
   // The DBA expects no failover within the time limit that was given for a requested restart.
   if (action === null && grantedMs !== null) return { leftMs: grantedMs - waitedMs, mayBeCutShort: false }
   const isInPlace = action === 'start-primary'

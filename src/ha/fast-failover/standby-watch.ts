@@ -5,7 +5,7 @@
  */
 import type { Member } from '../../cluster/keys/member.ts'
 import { type ClusterSettings, requiresStandby, syncMode, wantedSync } from '../../cluster/settings/settings.ts'
-import type { Observation } from '../../ports/postgres-sql.ts'
+import { isSynchronous, type Observation } from '../../ports/postgres-sql.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
 import { isLeader } from '../lease/lease.ts'
 import { askMembersToProbe } from '../progress/witness.ts'
@@ -94,8 +94,7 @@ function judgeSenders(samples: readonly Observation[], standbys: readonly Member
     const before = first?.walSenders.find(({ pid }) => pid === now?.pid)
     if (!first || now?.state !== 'streaming') return []
     const hasMoved = now.writeLsn !== before?.writeLsn || now.flushLsn !== before.flushLsn
-    const isListed = now.syncState === 'sync' || now.syncState === 'quorum'
-    return [{ member, hasMoved, isListed, isBehind: (now.flushLsn ?? 0) < first.primaryLsn }]
+    return [{ member, hasMoved, isListed: isSynchronous(now), isBehind: (now.flushLsn ?? 0) < first.primaryLsn }]
   })
   const listed = senders.filter(({ isListed }) => isListed)
   const behind = listed.filter(({ isBehind }) => isBehind)

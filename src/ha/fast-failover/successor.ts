@@ -8,10 +8,9 @@
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
-import { isOlder } from '../leadership/facts/dcs-trust.ts'
+import { isOlder, walOf } from '../leadership/facts/dcs-trust.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
 import { isLeader } from '../lease/lease.ts'
 import { recordMemberTimelines } from '../view-loading.ts'
@@ -114,9 +113,11 @@ async function askMembers(c: PeerLeaseContext, { terms: { voters, nonVoters }, t
   // The timelines in the answers are remembered for the next election. That election asks only the members that the DCS lists, so it could miss
   // the successor and promote this member's server again.
   recordMemberTimelines(c.memory, answers)
+  // A server that is about to start has its timeline from the control file, where a promotion records it before any commit.
   const isSuccessor = (peer: PeerStatus): boolean =>
-    (peer.kind === 'reachable' && (!peer.inRecovery || peer.role === 'promoted')) || (timelineOf(peer) ?? 0) > timeline
-  const answeredNames = answers.filter((peer) => timelineOf(peer) !== null).map((peer) => peer.name)
+    (peer.kind === 'reachable' && (!peer.inRecovery || peer.role === 'promoted')) ||
+    (walOf(peer)?.timeline ?? 0) > timeline
+  const answeredNames = answers.filter((peer) => walOf(peer)?.timeline != null).map((peer) => peer.name)
   // A synchronous standby whose member key has expired cannot be asked, and may have been elected all the same.
   const unasked = view.sync.voters.filter(
     (voter) => !others.some((one) => one.name.toLowerCase() === voter.toLowerCase()),
@@ -126,9 +127,4 @@ async function askMembers(c: PeerLeaseContext, { terms: { voters, nonVoters }, t
     silent: [...others.map((one) => one.name).filter((one) => !answeredNames.includes(one)), ...unasked],
     areAllKnown: listed.length > 0 && unlisted.length === 0,
   }
-}
-
-/** The timeline of a server that is about to start comes from its control file, in which a promotion records its timeline before the first commit. */
-function timelineOf(peer: PeerStatus): Timeline | null {
-  return (peer.kind === 'reachable' ? peer : peer.aboutToStartFrom)?.timeline ?? null
 }

@@ -42,7 +42,7 @@ const WAITS: readonly (readonly [rule: string, before: () => Promise<Scene>])[] 
     awaitFailsafeConsentEnd.name,
     async () => {
       const s = inFailsafeMode()
-      return s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })
+      return s.remembers('consent', { agentStartedAt: s.nowMs as Instant })
     },
   ],
   [

@@ -55,7 +55,7 @@ export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
     mayFollowFullOutage: !isLocked(memory.store.lastLeaderView ?? view),
     trust: memory.store.trust,
     freeSince: recordLockFreeSince(memory, clock.now()),
-    agentStartedAt: memory.failsafe.agentStartedAt,
+    agentStartedAt: memory.consent.agentStartedAt,
     promotionFailedAt: memory.freeLock.promotionFailedAt,
     fenceFailedAt: memory.freeLock.fenceFailedAt,
     watchdogWorks: fence.isHealthy,

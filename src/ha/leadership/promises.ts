@@ -10,6 +10,7 @@ import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { incompleteWalText } from '../data/incomplete-wal.ts'
+import { hasWonByOrder } from '../lease/lease.ts'
 import { cappedCycleWaitMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumActive } from './facts/facts.ts'
@@ -42,9 +43,7 @@ type Outcome =
 /** The last check of a lock holder before its promotion. It waits for voters at most `ttl`, over several cycles. */
 export async function collectPromises(c: Scope): Promise<Outcome> {
   const { memory, view, name, settings, clock } = c
-  // With a manual failover (`order`), a user has named this member, and so accepts the loss of commits.
-  const wonBy = memory.lease.isSelfAcquired ? memory.freeLock.win : null
-  if (wonBy === 'order' || settings.paused) return { kind: 'promote' }
+  if (hasWonByOrder(memory) || settings.paused) return { kind: 'promote' }
   if (memory.wal.incomplete !== null) return { kind: 'give up', because: incompleteWalText(memory.wal.incomplete) }
   // No promises are needed outside quorum mode, or if the `sync` key shows that this member needs no other member's vote.
   if (!isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }

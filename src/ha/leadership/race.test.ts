@@ -295,7 +295,7 @@ test('in failsafe mode a newly started agent waits ttl before it takes the lock 
   const scene = (more: JsonObject = { failsafe_mode: true }): Scene => {
     const s = new Scene().config(more).leader(null).peer('c')
     s.keys.set('failsafe', JSON.stringify({ a: 'http://a:8008', b: 'http://b:8008', c: 'http://c:8008' }))
-    s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })
+    s.remembers('consent', { agentStartedAt: s.nowMs as Instant })
     return s
   }
   const s = scene()

@@ -5,9 +5,9 @@
  */
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { reportWait } from '../waiting.ts'
-import { type Cycle, considered, decided } from '../world.ts'
+import { type Cycle, decided } from '../world.ts'
 import type { OwnFacts } from './facts/facts.ts'
-import { forgetFreeLock, noteRequest, noteWin, recordWaitForBetterMember, updateFreeLock } from './facts/free-lock.ts'
+import { forgetFreeLock, noteWin, updateFreeLock } from './facts/free-lock.ts'
 import { addressesOf, otherAddresses } from './facts/known-members.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
 import { askMembers, FORMER_LEADER_MS } from './gathering/ask-members.ts'
@@ -26,6 +26,7 @@ import {
   unknownToSuspendedPrimary,
 } from './rules/race-rules.ts'
 import { decide, type Verdict } from './rules/rule.ts'
+import { logReasons } from './succession/successors.ts'
 
 /**
  * Whether this member should try to take the free lock. `OWN_RULES` judge it first, without asking any other member. Three cases follow:
@@ -38,8 +39,9 @@ import { decide, type Verdict } from './rules/rule.ts'
  */
 export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
   const own = await gatherOwnFacts(c)
-  // The version of the `failover` key is noted, so that the candidate of a new request gets the whole time to take the lock.
-  noteRequest(c.memory, own.request?.version ?? null)
+  // The candidate of a new request gets the whole time to take the lock.
+  const request = own.request?.version ?? null
+  if (request !== c.memory.freeLock.request) updateFreeLock(c.memory, { request, gaveWayAt: null })
   const rivals = otherAddresses(own)
   const ownVerdict = decide(OWN_RULES, own)
   await recordVerdict(c, ownVerdict)
@@ -120,11 +122,13 @@ async function recordVerdict(
   c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'alarm' | 'dcs' | 'journal' | 'log'>,
   verdict: Verdict,
 ): Promise<void> {
-  const { objection, notes, lookAgainAt } = verdict
-  for (const { level, text } of notes) c.log[level](text)
-  for (const { member, verdict: standing, detail } of verdict.considered) considered(c, member, standing, detail)
+  const { objection, lookAgainAt } = verdict
+  logReasons(c, verdict)
   if (lookAgainAt !== null) c.alarm.set(lookAgainAt)
-  recordWaitForBetterMember(c.memory, verdict.wait, c.clock.now())
+  const wait = verdict.wait?.name
+  if (wait === 'better member') updateFreeLock(c.memory, { gaveWayAt: c.memory.freeLock.gaveWayAt ?? c.clock.now() })
+  // A wait for the old primary has held up the better member too, so its time starts again.
+  if (wait === 'living primary' || wait === 'old lease') updateFreeLock(c.memory, { gaveWayAt: null })
   if (verdict.wait) reportWait(c, verdict.wait)
   if (objection) decided(c, 'stand back', objection)
   if (verdict.withdrawsRequest) await clearFailoverRequest(c)

@@ -105,7 +105,7 @@ test('bounded waits that apply together overlap, and the lock is taken at the la
   s.member('b', { role: 'primary', fast_failover: { armed: true } })
   s.keys.set('failsafe', '{"a":"http://a","b":"http://b","c":"http://c"}').set('status', '{"optime":2000}')
   s.peers.set('c', { kind: 'unreachable', name: 'c', aboutToStartFrom: null })
-  s.remembers('failsafe', { agentStartedAt: s.ha.clock.now() })
+  s.remembers('consent', { agentStartedAt: s.ha.clock.now() })
   s.server.remoteRole = 'unknown'
   const shown = new Set<unknown>()
   assert.equal(await takesLockAt(s, (second) => second > 0 && shown.add(s.ha.memory.wait?.until)), 30)

@@ -12,24 +12,30 @@ import { roleClass } from '../../cluster/instance.ts'
 import { parseSlots } from '../../cluster/keys/status.ts'
 import { type ClusterView, failsafeMembers, memberNamed } from '../../cluster/keys/view.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
-import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { FailsafeRelease, PeerAddress } from '../../ports/peers.ts'
 import { observeServer, type ServerScope, slotPositions } from '../local-server.ts'
 import type { Memory } from '../memory.ts'
-import type { Consent, Failsafe } from '../state/consent.ts'
+import type { Consent, PrimaryFailsafe, StandbyConsent } from '../state/consent.ts'
 import { type Cycle, type Ha, journalAction, withDcsBudget } from '../world.ts'
 import { extendLease, guardLease, isLeader } from './lease.ts'
 
-/** The state of an agent that has neither given nor asked for consent. */
-export function noConsent(agentStartedAt: Instant): Failsafe {
-  const asPrimary = { received: null, asked: null, outage: null, endedOutage: null, written: null }
-  return { agentStartedAt, given: null, lastRelease: null, ...asPrimary }
+export const NO_FAILSAFE_OUTAGE: PrimaryFailsafe = {
+  received: null,
+  asked: null,
+  outage: null,
+  endedOutage: null,
+  writtenKey: null,
 }
 
-function updateConsent(memory: Pick<Memory, 'failsafe'>, changes: Partial<Failsafe>): void {
+function updateFailsafe(memory: Pick<Memory, 'failsafe'>, changes: Partial<PrimaryFailsafe>): void {
   memory.failsafe = { ...memory.failsafe, ...changes }
+}
+
+function updateConsent(memory: Pick<Memory, 'consent'>, changes: Partial<StandbyConsent>): void {
+  memory.consent = { ...memory.consent, ...changes }
 }
 
 /** How long one member may take to consent. A primary without the DCS asks all members in parallel. */
@@ -37,7 +43,7 @@ const CONSENT_MS = 2000
 
 /** Whether this member has given consent, or received that of all others, within the last `ttl`. */
 export function isFailsafeActive(ha: Pick<Ha, 'memory' | 'clock'>): boolean {
-  return isInForce(ha, ha.memory.failsafe.given) || isInForce(ha, ha.memory.failsafe.received)
+  return isInForce(ha, ha.memory.consent.given) || isInForce(ha, ha.memory.failsafe.received)
 }
 
 export function isInForce<C extends Consent>(ha: Pick<Ha, 'memory' | 'clock'>, consent: C | null): consent is C {
@@ -51,7 +57,7 @@ export async function publishFailsafeRecord(
   const urls: Record<string, string> = {}
   for (const member of c.view.members) if (member.data.apiUrl !== null) urls[member.name] = member.data.apiUrl
   urls[c.name] = c.identity().apiUrl
-  updateConsent(c.memory, { written: c.settings.failsafeMode ? urls : null })
+  updateFailsafe(c.memory, { writtenKey: c.settings.failsafeMode ? urls : null })
   if (c.settings.failsafeMode) await withDcsBudget(c, (budget) => c.dcs.writeFailsafe(urls, budget))
 }
 
@@ -66,7 +72,7 @@ export async function allMembersConsent(
   // The other members trust the failsafe record in the DCS. That may be the one that this agent last read, or the one that it last tried to write, so
   // it asks the members of both.
   const read = memory.store.lastLeaderView && failsafeMembers(memory.store.lastLeaderView)
-  const known = { ...read, ...memory.failsafe.written }
+  const known = { ...read, ...memory.failsafe.writtenKey }
   // A primary that is in neither record cannot count on failsafe mode.
   if (!(c.name in known)) return false
   const askedAt = clock.now()
@@ -82,7 +88,7 @@ export async function allMembersConsent(
     const outage =
       memory.failsafe.outage ?? Math.max(Math.floor(clock.wallMs()), (memory.failsafe.endedOutage ?? 0) + 1)
     // The request is remembered before it is sent, because a member may consent although its answer is lost.
-    updateConsent(memory, { outage, asked: { members: others, at: askedAt } })
+    updateFailsafe(memory, { outage, asked: { members: others, at: askedAt } })
     const body = {
       name: c.name,
       conn_url: connUrl,
@@ -98,7 +104,7 @@ export async function allMembersConsent(
     for (const answer of answers) if (answer.lsn !== null) slots[answer.name] = answer.lsn
   }
   extendLease(memory, later(askedAt, memory.settings.ttlMs), memory.settings.ttlMs)
-  updateConsent(memory, { received: { at: askedAt, slots } })
+  updateFailsafe(memory, { received: { at: askedAt, slots } })
   // The lease guard and the watchdog must learn of the longer lease, or they would stop this primary when the old one ends.
   await guardLease(c)
   return true
@@ -106,27 +112,28 @@ export async function allMembersConsent(
 
 /** Whether this member promised another one not to race, and the promise holds. */
 export function hasGivenFailsafeConsent(ha: Pick<Ha, 'memory' | 'clock'>): boolean {
-  return ha.memory.settings.failsafeMode && isInForce(ha, ha.memory.failsafe.given)
+  return ha.memory.settings.failsafeMode && isInForce(ha, ha.memory.consent.given)
 }
 
 /** Drops the consent that this member has given, or has received as the primary. The numbers of the outages are kept. */
 export function forgetFailsafe(ha: Pick<Ha, 'memory'>): void {
-  updateConsent(ha.memory, { given: null, received: null })
+  updateConsent(ha.memory, { given: null })
+  updateFailsafe(ha.memory, { received: null })
 }
 
 /** The DCS has confirmed this member's lock, or its server has stopped for good, so no write rests on consent any more. */
 export function endFailsafeOutage(ha: Pick<Ha, 'memory'>): void {
   const { outage, endedOutage } = ha.memory.failsafe
-  updateConsent(ha.memory, { outage: null, endedOutage: outage ?? endedOutage })
+  updateFailsafe(ha.memory, { outage: null, endedOutage: outage ?? endedOutage })
   forgetFailsafe(ha)
 }
 
 /**
  * Ends a promise once its primary has published the end of the outage. Otherwise a switchover or a fast failover soon afterwards would leave the
- * cluster without a leader for the rest of `ttl`. A promise that covers several outages  does not end early.
+ * cluster without a leader for the rest of `ttl`. A promise that covers several outages does not end early.
  */
 export function endConsentAfterOutage(ha: Pick<Ha, 'memory'>, view: ClusterView): void {
-  const { given } = ha.memory.failsafe
+  const { given } = ha.memory.consent
   if (given?.outage != null && memberNamed(view, given.name)?.data.raw['ended_outage'] === given.outage)
     forgetFailsafe(ha)
 }
@@ -151,7 +158,7 @@ export function receiveFailsafeRelease(
   ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'wake'>,
   release: FailsafeRelease,
 ): boolean {
-  const { given } = ha.memory.failsafe
+  const { given } = ha.memory.consent
   if (!isInForce(ha, given)) return true
   if (given.name !== release.name || given.outage !== release.outage) return false
   forgetFailsafe(ha)
@@ -174,7 +181,7 @@ export function receiveFailsafe(
   const { name, conn_url: connUrl, api_url: apiUrl, slots, outage } = body
   if (typeof name !== 'string' || typeof connUrl !== 'string' || typeof apiUrl !== 'string')
     return { status: 400, body: 'name, conn_url and api_url are expected, each a string', lsn: null }
-  const { given, lastRelease } = memory.failsafe
+  const { given, lastRelease } = memory.consent
   // The release has overtaken this request. Consent would only keep the cluster without a primary for another `ttl`.
   if (lastRelease?.name === name && lastRelease.outage === outage)
     return { status: 409, body: 'The outage has ended', lsn: null }

@@ -45,3 +45,8 @@ export function recordLeaseLapsed(memory: Known): void {
 export function forgetLease(memory: Known): void {
   memory.lease = NO_LEASE
 }
+
+/** Whether this agent has taken the lock as the candidate of a manual failover, which accepts the loss of commits. */
+export function hasWonByOrder({ lease, freeLock }: Pick<Memory, 'lease' | 'freeLock'>): boolean {
+  return lease.isSelfAcquired && freeLock.win === 'order'
+}

@@ -15,11 +15,11 @@ import { withLastLeader } from '../leadership/facts/last-leader.ts'
 import type { Memory } from '../memory.ts'
 import type { GivenConsent } from '../state/consent.ts'
 
-type FailsafeMemory = Readonly<Pick<Memory, 'failsafe' | 'store' | 'settings'>>
+type FailsafeMemory = Readonly<Pick<Memory, 'consent' | 'store' | 'settings'>>
 
 /** Returns the view with the primary to which this member has given failsafe consent as its leader. */
 export function withFailsafeLeader(memory: FailsafeMemory, view: ClusterView): ClusterView {
-  const sender = memory.failsafe.given
+  const sender = memory.consent.given
   // If the sender still has the lock and a member key, that key is current.
   if (!sender || (isLocked(view) && (lockOwner(view) !== sender.name || memberNamed(view, sender.name)))) return view
   const primary = entryToFollow(sender, memory, view)

@@ -6,7 +6,7 @@
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { ProbeReadings } from '../../ports/postgres-probes.ts'
-import type { Observation, ObservationOutcome } from '../../ports/postgres-sql.ts'
+import { confirmedLsn, isSynchronous, type Observation, type ObservationOutcome } from '../../ports/postgres-sql.ts'
 
 /**
  * What one cycle has learned about the local server. The inherited `disk` and `connection` are the agent's test write and test connection. Their
@@ -145,28 +145,25 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
   }
   const seen = answer.observation
   const slotsFull = track(before.slotsFull, seen.activity !== undefined && seen.activity.freeConnections <= 0)
+  const inAnyRole = { ...NO_SIGNALS, slotsFull, loginLock, connectionWait }
   const isTestWritePending = sample.disk.openSince !== null
   if (seen.inRecovery) {
     const { receivedLsn, replayedLsn } = seen
     const isReplayIdle = seen.replayPaused || IDLE_REPLAY_WAITS.test(seen.activity?.startupWait ?? '')
     return {
-      ...NO_SIGNALS,
-      slotsFull,
-      loginLock,
-      connectionWait,
+      ...inAnyRole,
       io: track(before.io, isTestWritePending || sample.leaderLsn > replayedLsn, `${receivedLsn} ${replayedLsn}`),
       replay: track(before.replay, receivedLsn > replayedLsn && !isReplayIdle, replayedLsn),
     }
   }
+  const replies = nextReplies(before.replies, seen, at)
   return {
-    ...NO_SIGNALS,
-    slotsFull,
-    loginLock,
-    connectionWait,
+    ...inAnyRole,
     io: track(before.io, isTestWritePending || needsDisk(seen), seen.primaryLsn),
     flush: track(before.flush, seen.commitsWaitFor === 'disk', seen.primaryLsn),
     syncStandby: track(before.syncStandby, seen.commitsWaitFor === 'standby', confirmedPosition(seen)),
-    replies: resetDuringLoginLock(loginLock, nextReplies(before.replies, seen, at), at),
+    // While logins wait for a lock, no standby and no other member can connect. That says nothing about the network.
+    replies: loginLock ? { ...replies, since: at, peers: null } : replies,
   }
 }
 
@@ -196,13 +193,9 @@ function hasUnflushedWal({ primaryLsn, insertLsn = primaryLsn }: Observation): b
 }
 
 /** The position up to which enough synchronous standbys have confirmed. */
-function confirmedPosition({ walSenders, synchronousStandbyNames, synchronousCommit }: Observation): number {
-  const needed = Number(/^\s*(?:ANY|FIRST)?\s*(\d+)\s*\(/i.exec(synchronousStandbyNames)?.[1] ?? 1)
-  const field =
-    synchronousCommit === 'remote_apply' ? 'replayLsn' : synchronousCommit === 'remote_write' ? 'writeLsn' : 'flushLsn'
-  const positions = walSenders
-    .filter(({ syncState }) => syncState === 'sync' || syncState === 'quorum')
-    .map((sender) => sender[field] ?? 0)
+function confirmedPosition(seen: Observation): number {
+  const needed = Number(/^\s*(?:ANY|FIRST)?\s*(\d+)\s*\(/i.exec(seen.synchronousStandbyNames)?.[1] ?? 1)
+  const positions = seen.walSenders.filter(isSynchronous).map((sender) => confirmedLsn(seen, sender) ?? 0)
   return positions.toSorted((a, b) => b - a)[needed - 1] ?? 0
 }
 
@@ -229,11 +222,6 @@ function nextConnectionWait(before: ConnectionWait | null, sample: Sample): Conn
         ? 'late answer'
         : null
   return { since, sampledAt: at, clients, excuse: kind ? { kind, since: at } : last.excuse }
-}
-
-/** While logins wait for a lock, no standby and no other member can connect. That says nothing about the network. */
-function resetDuringLoginLock(loginLock: Standstill | null, replies: Replies, at: Instant): Replies {
-  return loginLock ? { ...replies, since: at, peers: null } : replies
 }
 
 /** Any new reply of a standby starts the record anew. Without one, the record keeps its `since` and adds what clients may have committed. */

@@ -11,7 +11,7 @@ import { elapsedMs, later } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { requestComparison, setRestartedFor, setStartCheckedAt } from '../data/divergence.ts'
+import { requestComparison } from '../data/divergence.ts'
 import { type OwnTimeline, watchForReuse } from '../data/reused-timeline.ts'
 import { isSyncActive } from '../leadership/facts/facts.ts'
 import { livingPrimary } from '../leadership/facts/free-lock.ts'
@@ -23,6 +23,7 @@ import { chooseUpstream, divergenceSource } from '../upstream.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { type HistoryFacts, signsOfDivergence, whyKeepConnection } from './follow-plan.ts'
 import { type RepairScope, repairDivergence } from './repair.ts'
+import { updateStart } from './start.ts'
 
 export type Follower = RepairScope & Pick<Cycle, 'sql' | 'configuration'>
 
@@ -87,11 +88,12 @@ async function reconcile(c: Follower, following: CycleResult, isBehindRemote: bo
   const repair = await repairDivergence(c, signsOfDivergence({ ...history, isChangingUpstream: change !== 'none' }))
   if (repair) return repair
   if ((chooseUpstream(c) === null) !== (upstream === null)) return null
+
   const role = upstream?.kind === 'remote' && holdsLock(c) ? 'standby_leader' : 'replica'
   const isStuck = change === 'none' && upstream?.kind === 'member' && (await isStuckAtFork(c))
   if (isStuck) {
     c.log.warning("Restarting PostgreSQL: it has replayed up to the leader's fork, and does not switch timelines")
-    setRestartedFor(c.memory, clusterTimeline(c.view.history))
+    updateStart(c.memory, { restartedFor: clusterTimeline(c.view.history) })
   }
   const mustRestart = change === 'restart' || isStuck
   const connect = async (signal: AbortSignal): Promise<boolean> =>
@@ -154,7 +156,7 @@ async function isStuckAtFork(c: ServerScope & Pick<Cycle, 'view' | 'settings' | 
     c.settings.paused ||
     ownTimeline === null ||
     leaderTimeline <= ownTimeline + 1 ||
-    leaderTimeline === memory.divergence.restartedFor
+    leaderTimeline === memory.start.restartedFor
   )
     return false
   const seen = await observeServer(c)
@@ -208,9 +210,9 @@ async function startsOnAnotherTimeline(c: StartScope): Promise<boolean> {
   const leaderTimeline = leaderMember(c.view)?.data.timeline ?? null
   if (postgres.state !== 'starting' || leaderTimeline === null) return false
   const now = c.clock.now()
-  if ([postgres.stateSince, memory.divergence.startCheckedAt].some((at) => elapsedMs(at, now) < CHECK_EVERY_MS))
+  if ([postgres.stateSince, memory.start.timelineCheckedAt].some((at) => elapsedMs(at, now) < CHECK_EVERY_MS))
     return false
-  setStartCheckedAt(memory, now)
+  updateStart(memory, { timelineCheckedAt: now })
   const local = await c.recovery.localPosition(c.signal)
   return local !== null && local.timeline !== leaderTimeline
 }

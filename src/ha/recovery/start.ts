@@ -23,6 +23,8 @@ export const NO_START: ServerStart = {
   againAt: LONG_AGO,
   crashRecovery: 'untried',
   walOnDisk: 'unread',
+  timelineCheckedAt: LONG_AGO,
+  restartedFor: null,
 }
 
 type StartMemory = Pick<Memory, 'start'>

@@ -45,26 +45,15 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
     if (!permission) return 'failed'
     // With `routing.required`, the routers must confirm now that they hold their clients.
     const objection = await objectionToStop(ha, { because: 'restart', isGentle: false }, signal)
+    const request = { timeoutMs: limitMs, stallLimitMs: stopStallLimitMs(memory.settings), ...permission }
     if (objection === null)
-      return whileClientsWait(ha, 'restart', (hook) =>
-        lifecycle.restart(
-          {
-            timeoutMs: limitMs,
-            stallLimitMs: stopStallLimitMs(memory.settings),
-            ...permission,
-            ...hook,
-          },
-          signal,
-        ),
-      )
+      return whileClientsWait(ha, 'restart', (hook) => lifecycle.restart({ ...request, ...hook }, signal))
     log.warning(`restart: PostgreSQL goes on as it is: ${objection}`)
     journalAction(ha, 'dismiss request', { because: objection })
     return 'failed'
   })
-  if (begun.kind === 'begun') {
-    // The cycles allow the start this long before they consider a failover.
-    recordStartRequested(memory, limitMs)
-  }
+  // The cycles allow the start this long before they consider a failover.
+  if (begun.kind === 'begun') recordStartRequested(memory, limitMs)
   return begun
 }
 

@@ -53,7 +53,7 @@ export async function syncSlotsWithoutStore(
 
 /** The cluster as it was last read, updated with the leader and the positions from failsafe requests and their answers. */
 function withFailsafePositions(ha: Pick<Ha, 'memory' | 'clock'>, view: ClusterView): ClusterView {
-  const { given, received } = ha.memory.failsafe
+  const [{ given }, { received }] = [ha.memory.consent, ha.memory.failsafe]
   const consent = isInForce(ha, received) ? received : given
   if (!isInForce(ha, consent)) return view
   // A leader reports positions by slot name, and the members report theirs by member name.

@@ -1,29 +1,31 @@
-// In failsafe mode a primary that has lost the DCS goes on while every other member consents, which is a promise not to take over for `ttl`. This is
-// what both sides remember of that.
+// In failsafe mode a primary that has lost the DCS goes on while every other member consents, which is a promise not to
+// take over for `ttl`. Each side has its own record. Both are written only by lease/failsafe.ts.
 
 import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { FailsafeRelease, PeerAddress } from '../../ports/peers.ts'
 
-/** A member gives consent as a standby, and asks for it as the primary. Written only by failsafe.ts. */
-export interface Failsafe {
-  /** When this agent started. It does not know which promises were given before then. */
+/** What a standby remembers of the consent that it gives. */
+export interface StandbyConsent {
+  /** The agent does not know which consent was given before it started. */
   readonly agentStartedAt: Instant
-
-  /** The promise that this member has given, which may have expired. */
+  /** This may have expired. */
   readonly given: GivenConsent | null
-  /** The message by which a primary that shut down last released this member from its promise. */
+  /** The last message by which a primary that shut down has released this member. */
   readonly lastRelease: FailsafeRelease | null
+}
 
-  /** The last consent of all members to this primary. */
+/** What a primary remembers of the consent that it asks for. */
+export interface PrimaryFailsafe {
+  /** The last consent of all members. */
   readonly received: Consent | null
-  /** The members that this primary last asked, and when. They may still keep their promise after its outage has ended. */
+  /** The members that were last asked, and when. Their consent may outlast the outage. */
   readonly asked: { readonly members: readonly PeerAddress[]; readonly at: Instant } | null
-  /** The number of this primary's current DCS outage, and that of its last one that has ended. */
+  /** The number of the current DCS outage, and that of the last one that has ended. */
   readonly outage: number | null
   readonly endedOutage: number | null
-  /** The failsafe record as this primary last wrote it, or tried to. The DCS may have it although no view has shown it yet. */
-  readonly written: Readonly<Record<string, string>> | null
+  /** The `failsafe` key as it was last written, or tried. The DCS may have it although no view has shown it yet. */
+  readonly writtenKey: Readonly<Record<string, string>> | null
 }
 
 export interface Consent {

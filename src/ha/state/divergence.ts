@@ -60,8 +60,4 @@ export interface Divergence {
   readonly awaitsRemoval: boolean
   /** No repair is attempted before this moment. */
   readonly retryAt: Instant
-  /** When the timeline of a starting standby was last compared with the leader's. */
-  readonly startCheckedAt: Instant
-  /** The cluster's timeline for which the standby was restarted because it was stuck at the fork. A second restart would change nothing. */
-  readonly restartedFor: Timeline | null
 }

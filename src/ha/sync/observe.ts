@@ -9,7 +9,7 @@ import { isNofailover, replicatefrom, syncPriority } from '../../cluster/keys/ta
 import { NameSet } from '../../cluster/name-set.ts'
 import { type ClusterSettings, isSyncBarred, wantedSync } from '../../cluster/settings/settings.ts'
 import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
-import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
+import { confirmedLsn, isSynchronous, type Observation, type WalSender } from '../../ports/postgres-sql.ts'
 import { isQuorumMode } from '../leadership/facts/facts.ts'
 import { observeServer, type ServerScope, walPosition } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
@@ -77,14 +77,7 @@ export async function observeSync(
 function candidate(member: Member, sender: WalSender, lsn: Lsn, condition: StandbyCondition): Candidate {
   const { site, logicalSlots: slots } = member.data
   const isDoubtful = condition.kind !== 'healthy'
-  const isSynchronous = sender.syncState === 'sync' || sender.syncState === 'quorum'
-  return { member, sender, lsn, condition, site, isDoubtful, slots, isSynchronous }
-}
-
-/** The position that counts as this standby's confirmation under the present `synchronous_commit`. */
-function confirmedLsn(seen: Observation, sender: WalSender): Lsn | null {
-  if (seen.synchronousCommit === 'remote_apply') return sender.replayLsn
-  return seen.synchronousCommit === 'remote_write' ? sender.writeLsn : sender.flushLsn
+  return { member, sender, lsn, condition, site, isDoubtful, slots, isSynchronous: isSynchronous(sender) }
 }
 
 /** The confirmed position of each eligible standby, and whether the setting lists it. standby-progress.ts finds the stalled standbys from these. */

@@ -27,11 +27,7 @@ type Scope = ServerScope & Leader & Pick<Cycle, 'clock' | 'identity' | 'problems
  */
 const REPORT_AFTER_CYCLES = 1.5
 
-/** Whether this member would have a standby after a change of leader. The former leader does not count, because it may be lost. */
-function hasOtherStandbys(c: Leader): boolean {
-  return otherStandbys(c).length > 0
-}
-
+/** The standbys that this member would have after a change of leader. The former leader may be lost. */
 function otherStandbys(c: Leader): readonly string[] {
   const leaders = new NameSet([c.view.sync.leader, lockOwner(c.view)].filter((name) => name !== null))
   const names = wantedSync(c.settings) > 0 ? possibleStandbys(c).map(({ name }) => name) : []
@@ -60,7 +56,7 @@ export function expectsStandbys(c: Leader & Pick<Cycle, 'memory' | 'clock'>): bo
  * after the promotion the `sync` key names no standby until that is proven.
  */
 export function needsProofToPromote(c: Leader, seen: Observation | null): boolean {
-  return minimumSync(c.settings) > 0 || (hasOtherStandbys(c) && seen?.syncDoubt !== 'unproven')
+  return minimumSync(c.settings) > 0 || (otherStandbys(c).length > 0 && seen?.syncDoubt !== 'unproven')
 }
 
 /** Reports the problem `sync_not_enforced` once its cause has lasted, and clears it when the cause is gone. */

@@ -51,12 +51,52 @@ const URGENT_FAULT_MS = 12_000
 const SEGMENT_BYTES = 16 * 1024 * 1024
 const SAMPLES_MAX = 1000
 
+/** What one round and the earlier ones show of the WAL positions. */
+interface Positions {
+  readonly own: LocalReplicationEnd | null
+  /** The other site's position, if it has answered in the role that it should have. */
+  readonly remoteLsn: number | null
+  readonly lastStandbyLsn: number | null
+}
+
+/** All that depends on which of the two sites does the watching. */
+export interface Viewpoint {
+  readonly otherRole: AnsweringServer['kind']
+  readonly isSilenceUrgent: boolean
+  primaryLsn(positions: Positions): number | null
+  standbyLsn(positions: Positions): number | null
+  roleOrDataFault(server: AnsweringServer, round: SiteRound): SiteFault | null
+  /** Without an answer from the other site, the lag comes from older positions. */
+  boundWithoutAnswer(hasStreamTraffic: boolean): SiteLag['bound']
+}
+
+export const FROM_STANDBY_SITE: Viewpoint = {
+  otherRole: 'primary',
+  isSilenceUrgent: true,
+  primaryLsn: ({ remoteLsn }) => remoteLsn,
+  standbyLsn: ({ own, lastStandbyLsn }) => own?.lsn ?? lastStandbyLsn,
+  roleOrDataFault: (server, round) =>
+    server.kind === 'standby' ? 'no_primary' : isForeign(server, round) ? 'other_data' : null,
+  boundWithoutAnswer: () => 'at_least',
+}
+
+export const FROM_PRIMARY_SITE: Viewpoint = {
+  otherRole: 'standby',
+  isSilenceUrgent: false,
+  primaryLsn: ({ own }) => own?.lsn ?? null,
+  standbyLsn: ({ own, remoteLsn, lastStandbyLsn }) =>
+    remoteLsn ?? (Math.max(lastStandbyLsn ?? 0, own?.confirmedLsn ?? 0) || null),
+  roleOrDataFault: (server, round) =>
+    isForeign(server, round) ? 'other_data' : server.kind === 'primary' && round.own ? 'two_primaries' : null,
+  boundWithoutAnswer: (hasStreamTraffic) => (hasStreamTraffic ? null : 'at_most'),
+}
+
 /**
  * Tracks the other site's lag and faults. A new instance is needed for each term of a leader, and when its site's role or the list of servers
  * changes.
  */
 export class OtherSiteWatch {
-  readonly #isStandbySite: boolean
+  readonly #viewpoint: Viewpoint
   /**
    * When the primary was first seen at each WAL position, oldest first. The standby site has received none of these positions, except perhaps the
    * first.
@@ -68,11 +108,10 @@ export class OtherSiteWatch {
   #name: string | null = null
   #last: { readonly round: SiteRound; readonly server: AnsweringServer | null; readonly lag: SiteLag | null } | null =
     null
-  /** `since` is when this cause began. `unwellSince` is when the unbroken run of faults began, whatever their causes. */
-  #fault: { readonly cause: SiteFault; readonly since: Instant; readonly unwellSince: Instant } | null = null
+  #fault: { readonly cause: SiteFault; readonly since: Instant; readonly anyFaultSince: Instant } | null = null
 
-  constructor(isStandbySite: boolean) {
-    this.#isStandbySite = isStandbySite
+  constructor(viewpoint: Viewpoint) {
+    this.#viewpoint = viewpoint
   }
 
   /** Takes one round's answers: it chooses the server that represents the other site, measures the lag, and then names the fault, if there is one. */
@@ -80,16 +119,19 @@ export class OtherSiteWatch {
     const { at, own } = round
     const server = representative(round)
     const before = { standbyLsn: this.#standbyLsn, heard: this.#last?.round.own?.heard ?? null }
+    // An open stream alone proves nothing, because it stays open for a minute after its peer is silently lost.
     const hasStreamTraffic = own?.stream === 'connected' && before.heard !== null && own.heard !== before.heard
-    const mismatch = server && this.#roleOrDataFault(server, round)
+    const mismatch = server && this.#viewpoint.roleOrDataFault(server, round)
     const lag =
       mismatch === 'other_data' || mismatch === 'two_primaries'
         ? null
         : this.#measureLag(round, server, hasStreamTraffic)
     const hasAdvanced = before.standbyLsn === null || (this.#standbyLsn ?? 0) > before.standbyLsn
-    const cause = faultOf(round, { server, mismatch, isAlive: hasStreamTraffic, isFed: isFed(own, lag, hasAdvanced) })
+    const cause = server
+      ? faultOfAnswer(mismatch, hasStreamTraffic, standbyGetsWal(own, lag, hasAdvanced))
+      : faultWithoutAnswer(round, hasStreamTraffic)
     const since = this.#fault?.cause === cause ? this.#fault.since : at
-    this.#fault = cause && { cause, since, unwellSince: this.#fault?.unwellSince ?? at }
+    this.#fault = cause && { cause, since, anyFaultSince: this.#fault?.anyFaultSince ?? at }
     this.#name = server?.cluster ?? this.#name
     this.#last = { round, server, lag }
   }
@@ -111,37 +153,25 @@ export class OtherSiteWatch {
     }
   }
 
-  /**
-   * `no_primary`: this is the standby site, and only standbys answer in the primary site. `other_data`: the other site has another system identifier.
-   * `two_primaries`: both sites have a primary.
-   */
-  #roleOrDataFault(server: AnsweringServer, round: SiteRound): SiteFault | null {
-    if (this.#isStandbySite && server.kind === 'standby') return 'no_primary'
-    if (isForeign(server, round)) return 'other_data'
-    return !this.#isStandbySite && server.kind === 'primary' && round.own ? 'two_primaries' : null
-  }
-
   /** Records this round's positions, and returns how far the standby site is behind, or `null` if that is unknown. */
   #measureLag(round: SiteRound, server: AnsweringServer | null, hasStreamTraffic: boolean): SiteLag | null {
     const { at, own } = round
-    const remote = server?.kind === (this.#isStandbySite ? 'primary' : 'standby') ? server.lsn : null
-    const primaryLsn = this.#isStandbySite ? remote : (own?.lsn ?? null)
-    const highestKnownLsn = Math.max(this.#standbyLsn ?? 0, own?.confirmedLsn ?? 0) || null
-    // A standby site knows its own position. A primary site prefers the other site's answer, and otherwise takes the highest position known so far.
-    const standbyLsn = this.#isStandbySite ? (own?.lsn ?? this.#standbyLsn) : (remote ?? highestKnownLsn)
+    const viewpoint = this.#viewpoint
+    const remoteLsn = server?.kind === viewpoint.otherRole ? server.lsn : null
+    const positions = { own, remoteLsn, lastStandbyLsn: this.#standbyLsn }
+    const [primaryLsn, standbyLsn] = [viewpoint.primaryLsn(positions), viewpoint.standbyLsn(positions)]
     this.#standbyLsn = standbyLsn
     if (primaryLsn !== null) this.#addSample(at, primaryLsn)
     const newest = this.#samples.at(-1)
     if (!own || !newest || standbyLsn === null) return null
     // If the standby site is ahead of the primary and does not stream, it has WAL of an abandoned timeline, so no lag can be computed.
-    if (standbyLsn > newest.lsn && own.stream !== 'connected' && remote !== null) return null
+    if (standbyLsn > newest.lsn && own.stream !== 'connected' && remoteLsn !== null) return null
     const lastReceived = this.#samples.findLastIndex(({ lsn }) => lsn <= standbyLsn)
     this.#samples = this.#samples.slice(Math.max(0, lastReceived))
     // The lag in time is the age of the oldest sample that the standby site lacks, which is now the second. It is unknown if that site lacks them
     // all.
     const ms = lastReceived < 0 ? null : Math.round(elapsedMs(this.#samples[1]?.at ?? at, at))
-    // Without an answer from the other site, the lag comes from older positions, and is only a bound unless the stream shows traffic.
-    const bound = remote !== null ? null : this.#isStandbySite ? 'at_least' : hasStreamTraffic ? null : 'at_most'
+    const bound = remoteLsn === null ? viewpoint.boundWithoutAnswer(hasStreamTraffic) : null
     return { bytes: Math.max(0, newest.lsn - standbyLsn), ms, bound }
   }
 
@@ -162,11 +192,13 @@ export class OtherSiteWatch {
    */
   #faultReport(now: Instant, round: SiteRound, server: AnsweringServer | null): OtherSiteReport['fault'] {
     if (!this.#fault) return null
-    const { cause, since, unwellSince } = this.#fault
+    const { cause, since, anyFaultSince } = this.#fault
     const forMs = Math.round(elapsedMs(since, now))
-    const isUrgent = cause === 'other_data' || cause === 'two_primaries' || (cause === 'silent' && this.#isStandbySite)
+    const isUrgent =
+      cause === 'other_data' || cause === 'two_primaries' || (cause === 'silent' && this.#viewpoint.isSilenceUrgent)
     const isLasting =
-      (isUrgent && forMs >= URGENT_FAULT_MS) || elapsedMs(unwellSince, now) >= (round.isSwapping ? SWAP_MS : ROUTINE_MS)
+      (isUrgent && forMs >= URGENT_FAULT_MS) ||
+      elapsedMs(anyFaultSince, now) >= (round.isSwapping ? SWAP_MS : ROUTINE_MS)
     const foreign = cause === 'other_data' ? server : null
     const detail = foreign?.systemIdentifier ?? (cause === 'silent' || cause === 'unasked' ? errorOf(round) : null)
     return { cause, forMs, isLasting, detail, major: foreign && foreign.major !== round.major ? foreign.major : null }
@@ -191,36 +223,23 @@ function representative(round: SiteRound): AnsweringServer | null {
  * Whether the standby site gets WAL. It is true while the local server does not answer, because that fault is this site's own, and other checks
  * report it.
  */
-function isFed(own: LocalReplicationEnd | null, lag: SiteLag | null, hasAdvanced: boolean): boolean {
+function standbyGetsWal(own: LocalReplicationEnd | null, lag: SiteLag | null, hasAdvanced: boolean): boolean {
   if (!own) return true
   if (!lag) return false
-  // A standby site that stands still counts as fed if it lacks nothing that it could have: the archive is up to one segment behind, a stream is not.
+  // A standby site that stands still passes if it lacks nothing that it could have: the archive is up to one segment behind, a stream is not.
   if (own.stream === 'optional') return hasAdvanced || lag.bytes <= SEGMENT_BYTES
   return hasAdvanced || (own.stream === 'connected' && lag.bytes === 0)
 }
 
-interface RoundFindings {
-  readonly server: AnsweringServer | null
-  /** What is wrong with the role or the data of `server` (`#roleOrDataFault`). */
-  readonly mismatch: SiteFault | null
-  /**
-   * Something has arrived over the stream since the last round. An open stream alone proves nothing, because it stays open for a minute after its
-   * peer is silently lost.
-   */
-  readonly isAlive: boolean
-  /** The standby site gets WAL. */
-  readonly isFed: boolean
+/** The fault `unasked` means that the other site shows life, but gives no usable answer. */
+function faultWithoutAnswer({ answers }: SiteRound, hasStreamTraffic: boolean): SiteFault {
+  return hasStreamTraffic || answers.some(({ kind }) => kind === 'refused') ? 'unasked' : 'silent'
 }
 
-/**
- * `silent`: nothing is heard of the other site. `unasked`: it shows life, by the stream or by refusing a login, but gives no usable answer. `no_wal`:
- * it answers in the right role, but the standby site gets no WAL.
- */
-function faultOf({ answers }: SiteRound, { server, mismatch, isAlive, isFed }: RoundFindings): SiteFault | null {
-  if (!server) return isAlive || answers.some(({ kind }) => kind === 'refused') ? 'unasked' : 'silent'
+function faultOfAnswer(mismatch: SiteFault | null, hasStreamTraffic: boolean, getsWal: boolean): SiteFault | null {
   // The other site still sends over the stream, so its primary may only be unable to answer.
-  if (mismatch === 'no_primary' && isAlive) return 'unasked'
-  return mismatch ?? (isFed ? null : 'no_wal')
+  if (mismatch === 'no_primary' && hasStreamTraffic) return 'unasked'
+  return mismatch ?? (getsWal ? null : 'no_wal')
 }
 
 /** The error of one server that gave no answer, with its address. A refused login is preferred, because it says more than a timeout. */

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { printJson } from '../../../cluster/text/json.ts'
+import { type JsonObject, printJson } from '../../../cluster/text/json.ts'
 import type { Instant } from '../../../cluster/time.ts'
 import { lsn } from '../../../cluster/wal/lsn.ts'
 import type { PeerAddress, PeerStatus } from '../../../ports/peers.ts'
@@ -97,7 +96,7 @@ test('a switchover candidate that is outside the failsafe record or the sync key
 
 test('an agent that has just started does not take the free lock while another member has given failsafe consent to a primary', async () => {
   const s = scene(['a', 'b', 'c']).peer('b', { failsafeActive: true })
-  s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })
+  s.remembers('consent', { agentStartedAt: s.nowMs as Instant })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
   s.peer('b')
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
@@ -113,7 +112,7 @@ test('a server whose data directory has become inaccessible is reported as stopp
 test('before it takes the lock, a newly started agent asks for the status of the others at the addresses in their member keys if the primary was shut down cleanly, and otherwise at those in the failsafe record', async () => {
   const coldStart = async (status: JsonObject): Promise<string> => {
     const s = scene(['a', 'b', 'c'])
-    s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })
+    s.remembers('consent', { agentStartedAt: s.nowMs as Instant })
     s.keys.set('failsafe', printJson({ a: url('old-a'), b: url('old-b'), c: url('old-c') }))
     s.keys.set('status', printJson(status))
     const statuses = async (members: readonly PeerAddress[]): Promise<readonly unknown[]> =>

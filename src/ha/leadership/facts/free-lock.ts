@@ -2,7 +2,7 @@
  * An election can last several cycles, and its waits must not begin anew in each. This file keeps what a member remembers while the leader lock is
  * free: when each wait began, which old primary may still run (the suspect), and how the lock was won. state/free-lock.ts describes the fields.
  */
-import { type Wait, waitLimitMs } from '../../../cluster/reports/waits.ts'
+import { waitLimitMs } from '../../../cluster/reports/waits.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../../../cluster/time.ts'
 import type { PeerAddress, PeerStatus } from '../../../ports/peers.ts'
 import type { Memory } from '../../memory.ts'
@@ -53,20 +53,6 @@ export function recordLockFreeSince(memory: FreeLockMemory, now: Instant): Insta
 export function restartSuspectWait(memory: FreeLockMemory, now: Instant): void {
   const { suspect } = memory.freeLock
   if (suspect) updateFreeLock(memory, { suspect: { ...suspect, heardAt: now } })
-}
-
-/** The candidate of a new request gets the whole time to take the lock. */
-export function noteRequest(memory: FreeLockMemory, request: FreeLock['request']): void {
-  if (request !== memory.freeLock.request) updateFreeLock(memory, { request, gaveWayAt: null })
-}
-
-/**
- * Records when this member began to leave the lock to a better one. That time starts again after a wait for the old primary (`living primary` or `old
- * lease`), which has held up the better member too.
- */
-export function recordWaitForBetterMember(memory: FreeLockMemory, wait: Wait | null, now: Instant): void {
-  if (wait?.name === 'better member') updateFreeLock(memory, { gaveWayAt: memory.freeLock.gaveWayAt ?? now })
-  if (wait?.name === 'living primary' || wait?.name === 'old lease') updateFreeLock(memory, { gaveWayAt: null })
 }
 
 /**

@@ -10,12 +10,13 @@ import { timeline as asTimeline } from '../../../cluster/wal/timeline.ts'
 import { observedWalEnd, provenWalEnd, runOf } from '../../../cluster/wal/wal-end.ts'
 import { aborted, withBudget } from '../../../ports/clock.ts'
 import type { Observation } from '../../../ports/postgres-sql.ts'
+import { hasWonByOrder } from '../../lease/lease.ts'
 import {
   learnTimeline,
-  noteMeasuring,
   observeServer,
   recordProvenWalEnd,
   type ServerScope,
+  setMeasuringRun,
 } from '../../local-server.ts'
 import { cappedCycleWaitMs } from '../../waiting.ts'
 import type { Cycle } from '../../world.ts'
@@ -49,16 +50,15 @@ export async function ownPosition(c: PositionSources): Promise<WalPosition | nul
 /**
  * The WAL position that the winner of an election writes to `status`, in case it is lost before it publishes one as a primary. The next election
  * measures lag against it. It is lowered to the winner's own position if the old leader's further WAL is written off: in synchronous mode no client
- * had that WAL acknowledged, and with a manual failover (`win` is `order`) an operator has accepted the loss. After an automatic asynchronous
+ * had that WAL acknowledged, and with a manual failover  an operator has accepted the loss. After an automatic asynchronous
  * failover it is not lowered, because two failovers could then lose twice `maximum_lag_on_failover`.
  */
 export async function lastLsnAfterElection(c: ServerScope & Pick<Cycle, 'view' | 'settings'>): Promise<Lsn> {
-  const { lease, freeLock, position } = c.memory
   const { lastLsn } = c.view.status
 
-  const isLossAccepted = isSyncActive(c) || (lease.isSelfAcquired && freeLock.win === 'order')
+  const isLossAccepted = isSyncActive(c) || hasWonByOrder(c.memory)
   const seen = isLossAccepted ? await observeServer(c) : null
-  const end = seen && provenWalEnd(seen, position.proof)
+  const end = seen && provenWalEnd(seen, c.memory.position.proof)
   return end !== null && end < lastLsn ? end : lastLsn
 }
 
@@ -96,7 +96,7 @@ export function voterFacts({
  */
 async function awaitWalMeasurement(c: PositionSources, seen: Observation): Promise<void> {
   const { memory, clock, log } = c
-  if (memory.position.measuring === runOf(seen)) return
+  if (memory.position.measuringRun === runOf(seen)) return
   const ended = measureWalEnd(c, seen).then(() => true)
   const waitMs = cappedCycleWaitMs(c, IN_CYCLE_MS)
   if (!(await withBudget(clock, waitMs, c.signal, ({ signal }) => Promise.race([ended, aborted(signal)]))))
@@ -112,12 +112,12 @@ async function measureWalEnd(
   seen: Observation,
 ): Promise<void> {
   const run = runOf(seen)
-  noteMeasuring(memory, run)
+  setMeasuringRun(memory, run)
   const wal = await withBudget(clock, MEASURE_LIMIT_MS, signal, (budget) =>
     recovery.measureWal(seen.replayedLsn, budget.signal),
   ).catch((error: unknown) => log.error('The end of pg_wal could not be measured', error))
-  if (memory.position.measuring !== run) return
-  noteMeasuring(memory, null)
+  if (memory.position.measuringRun !== run) return
+  setMeasuringRun(memory, null)
   // The result is used only if it is on the timeline that replay is on, because other members read the position together with that timeline.
   if (wal?.damage === null && wal.timeline === memory.position.timeline) recordProvenWalEnd(memory, seen, wal.lsn)
 }

@@ -15,7 +15,6 @@ import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
 import { isVersionBelow, type Member } from '../../../cluster/keys/member.ts'
 import { leaderMember } from '../../../cluster/keys/view.ts'
 import { memberAddress } from '../../../cluster/reports/member-rows.ts'
-import type { Instant } from '../../../cluster/time.ts'
 import { withBudget } from '../../../ports/clock.ts'
 import type { ProbedRole } from '../../../ports/postgres-recovery.ts'
 import type { Observation } from '../../../ports/postgres-sql.ts'
@@ -159,7 +158,7 @@ function suspectFromLeader({ name: self, view, memory, clock }: SuspectScope, me
   if (!member || member.name === self || memberAddress(member).host === null) return null
   const { name, data } = member
   const now = clock.now()
-  const suspect = { name, server: { kind: 'member', member }, ...initialSuspectState(now) } as const
+  const suspect = { name, server: { kind: 'member', member }, isPrimary: false, heardAt: now, since: now } as const
   if (data.paused) return { ...suspect, sign: 'left-in-pause' }
   if (isVersionBelow(data.agentVersion, FIRST_WITH_GUARD)) return { ...suspect, sign: 'no-lease-guard' }
   const leaseUntil = leaseOfLostSession(view, memory.store.trust, now)
@@ -171,11 +170,8 @@ function suspectFromWalSender({ settings, clock }: SuspectScope, local: Observat
   // The leader of a standby cluster streams from a primary that is not of this cluster.
   if (settings.standbyCluster || receiver?.status !== 'streaming' || !receiver.sender) return null
   const name = `${receiver.sender.host}:${receiver.sender.port}`
-  return { name, sign: 'sends-wal', server: serverAt(name, receiver.sender), ...initialSuspectState(clock.now()) }
-}
-
-function initialSuspectState(now: Instant): Pick<Suspect, 'isPrimary' | 'heardAt' | 'since'> {
-  return { isPrimary: false, heardAt: now, since: now }
+  const [server, now] = [serverAt(name, receiver.sender), clock.now()]
+  return { name, sign: 'sends-wal', server, isPrimary: false, heardAt: now, since: now }
 }
 
 /** The first agent version that has a lease guard. */

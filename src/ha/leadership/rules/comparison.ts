@@ -36,6 +36,9 @@ export interface CandidateFacts {
   readonly siteRanks?: SiteRanks
 }
 
+type OwnWal = Pick<CandidateFacts, 'lsn' | 'timeline' | 'reservedTimeline'>
+type OnTimeline = { readonly lsn: Lsn; readonly timeline: Timeline | null }
+
 /** `because` says why this member has not won. `lostTo` says in what way the better member is better, and is absent if only votes are missing. */
 export type Comparison = (
   | { readonly won: true }
@@ -149,10 +152,7 @@ function aheadText(name: string): string {
 }
 
 /** Whether the position of a peer that is not ahead proves that this member has every commit that the peer has confirmed. */
-export function isConfirming(
-  peer: Reachable,
-  own: Pick<CandidateFacts, 'lsn' | 'timeline' | 'reservedTimeline'>,
-): boolean {
+export function isConfirming(peer: Reachable, own: OwnWal): boolean {
   if (peer.lsn === 0) return false
   if (peer.lsn > own.lsn) return hasOnlyAbandonedWal(peer, own)
   // A member that does not know its timeline may have begun it a moment ago, and have acknowledged commits on it.
@@ -166,10 +166,7 @@ export function isConfirming(
  *
  * The check uses `replayed`, not `peer.timeline`. That value is cached, and the peer's LSN may already be on the new timeline.
  */
-function hasOnlyAbandonedWal(
-  { replayed }: Reachable,
-  own: Pick<CandidateFacts, 'lsn' | 'timeline' | 'reservedTimeline'>,
-): boolean {
+function hasOnlyAbandonedWal({ replayed }: Reachable, own: OwnWal): boolean {
   if (!replayed || own.timeline === null || own.timeline !== own.reservedTimeline) return false
   return replayed.timeline < own.timeline && replayed.lsn > own.lsn
 }
@@ -180,10 +177,7 @@ function hasOnlyAbandonedWal(
  *
  * Example: timeline 2 began at 0/5000. Member b is on it, at 0/5100; member c is still on timeline 1, at 0/9000. b is ahead.
  */
-export function isAhead(
-  peer: { readonly lsn: Lsn; readonly timeline: Timeline | null },
-  own: { readonly lsn: Lsn; readonly timeline: Timeline | null },
-): boolean {
+export function isAhead(peer: OnTimeline, own: OnTimeline): boolean {
   if (own.timeline !== null && peer.timeline !== null && own.timeline !== peer.timeline)
     return peer.timeline > own.timeline
   return peer.lsn > own.lsn

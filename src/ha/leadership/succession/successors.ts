@@ -48,15 +48,19 @@ export async function handoverObstacle(c: SuccessorSearch): Promise<string | nul
     question,
     await askForSuccession(c, question, { isEnough: isPossible, hearsAllCandidates: true }),
   )
-  logSuccession(c, succession)
+  logReasons(c, succession)
   return isPossible(succession) ? null : succession.because
 }
 
 /** Whether another member could take over from a primary that is down, by an election or by the request that is due. */
 export async function isFailoverPossible(c: SuccessorSearch): Promise<boolean> {
   const [question, request] = [failoverQuestion(c), requestInForce(c)]
-  if (request && logSuccession(c, await askAndJudge(c, { ...question, request }))) return true
-  return logSuccession(c, await askAndJudge(c, question))
+  for (const one of request ? [{ ...question, request }, question] : [question]) {
+    const succession = await askAndJudge(c, one)
+    logReasons(c, succession)
+    if (hasWinner(succession)) return true
+  }
+  return false
 }
 
 /**
@@ -68,7 +72,8 @@ export async function hasUntriedSuccessor(
   terms: Partial<Pick<SuccessionQuestion, 'requiredLsn' | 'requiredTimeline' | 'becomes'>>,
 ): Promise<boolean> {
   const succession = await askAndJudge(c, { ...failoverQuestion(c), ...terms, isUnpromoted: true })
-  return hasWinner(succession) && logSuccession(c, succession)
+  if (hasWinner(succession)) logReasons(c, succession)
+  return hasWinner(succession)
 }
 
 /**
@@ -81,7 +86,7 @@ export async function successionAt(
   becomes: SuccessionQuestion['becomes'],
 ): Promise<Succession> {
   const succession = await askAndJudge(c, { ...handoverQuestion(c), requiredLsn, becomes })
-  if (hasWinner(succession)) logSuccession(c, { ...succession, notes: [] })
+  if (hasWinner(succession)) logReasons(c, { ...succession, notes: [] })
   return succession
 }
 
@@ -114,9 +119,8 @@ export function askForSuccession(
   )
 }
 
-/** Writes the reasons to the log and the journal. @returns whether there is a winner */
-function logSuccession(c: Pick<Cycle, 'journal' | 'log'>, succession: Succession): boolean {
-  for (const { level, text } of succession.notes) c.log[level](text)
-  for (const { member, verdict, detail } of succession.considered) considered(c, member, verdict, detail)
-  return hasWinner(succession)
+/** Writes the reasons for a verdict to the log and the journal. */
+export function logReasons(c: Pick<Cycle, 'journal' | 'log'>, verdict: Pick<Succession, 'notes' | 'considered'>): void {
+  for (const { level, text } of verdict.notes) c.log[level](text)
+  for (const one of verdict.considered) considered(c, one.member, one.verdict, one.detail)
 }
