@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Member } from '../../../src/cluster/keys/member.ts'
 import { cutReplication, requestRestart, requestSwitchover, writePause } from '../faults/operator.ts'
 import { crashHost, killAgent } from '../faults/processes.ts'
 import { commitsWithin } from '../ordinary/events.ts'
-import { perform, type Stage } from '../scenario.ts'
+import { perform, type Scenario, type Stage } from '../scenario.ts'
+import { misreading } from '../world/filters.ts'
 
 async function assertClean(
   name: string,
@@ -148,4 +150,25 @@ test('a candidate outside the sync key loses no commit if the old leader is lost
       },
       false,
     )
+})
+
+test('a leader keeps running if the candidate outside the sync key runs an older agent, which would stand back', async () => {
+  const asPatroni = (member: Member): Member => ({ ...member, data: { ...member.data, agentVersion: '4.1.0' } })
+  const scenario: Scenario = {
+    name: 'older outsider',
+    config: { synchronous_mode: 'quorum' },
+    filters: misreading((view) => ({ ...view, members: view.members.map(asPatroni) })),
+    guard: { name: 'none', out: {} },
+    async play(stage) {
+      const { leader, standbys, world } = stage
+      const [candidate = assert.fail()] = standbys
+      candidate.tags = { nosync: true }
+      await stage.run(20_000)
+      const { postmaster } = leader.server
+      requestSwitchover(world, leader, candidate)
+      await stage.run(20_000)
+      stage.expect(leader.server.postmaster === postmaster && leader.server.isWritable, 'the primary has not stopped')
+    },
+  }
+  assert.deepEqual((await perform(scenario, { guarded: true })).violations, [])
 })

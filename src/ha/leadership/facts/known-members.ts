@@ -2,10 +2,11 @@
  * Which other members an election or a handover has to consider. The DCS alone does not list them all, because a member key expires while its server
  * may still have the last commits.
  */
-import { type Member, mayBePromoted } from '../../../cluster/keys/member.ts'
+import { isVersionBelow, type Member, mayBePromoted } from '../../../cluster/keys/member.ts'
 import { isSyncMember } from '../../../cluster/keys/sync-state.ts'
 import { isNofailover } from '../../../cluster/keys/tags.ts'
 import { failsafeMembers } from '../../../cluster/keys/view.ts'
+import { VERSION } from '../../../cluster/version.ts'
 import type { PeerAddress } from '../../../ports/peers.ts'
 import { type ClusterFacts, isQuorumActive, isSyncActive, type OwnFacts } from './facts.ts'
 
@@ -70,13 +71,16 @@ export function successorCandidates(
   question: Pick<OwnFacts, 'view' | 'settings' | 'name' | 'request'>,
 ): readonly Member[] {
   const { view, name, request } = question
-  // In synchronous mode a successor must be in the `sync` key, with two exceptions. A manual failover (a request that names no leader) accepts the
-  // loss of commits. And quorum mode can elect a member that the key leaves out, by its votes; a switchover does so only for a named candidate.
-  const isByVotes = isQuorumActive(question) && request?.candidate !== null
-  const needsSyncKey = isSyncActive(question) && request?.leader !== null && !isByVotes
+  // In synchronous mode a successor must be in the `sync` key, with two exceptions. A manual failover (a request that
+  // names no leader) accepts the loss of commits. And quorum mode can elect a member that the key leaves out, by its
+  // votes. A switchover does so only for a named candidate, and not for an older agent, which may stand back.
+  const isByVotes = ({ data }: Member): boolean =>
+    isQuorumActive(question) &&
+    (!request || (request.candidate !== null && !isVersionBelow(data.agentVersion, VERSION.split('.').map(Number))))
+  const needsSyncKey = isSyncActive(question) && request?.leader !== null
   return view.members
     .filter((member) => member.name !== name && mayBePromoted(member))
     .filter((member) => member.name === (request?.candidate ?? member.name))
     .filter((member) => request?.site === undefined || member.data.site === request.site)
-    .filter((member) => !needsSyncKey || isSyncMember(view.sync, member.name))
+    .filter((member) => !needsSyncKey || isSyncMember(view.sync, member.name) || isByVotes(member))
 }
