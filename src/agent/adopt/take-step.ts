@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { cp, lstat, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { SURVEY_OPTIONS } from '../../cluster/connections/session-settings.ts'
@@ -76,6 +77,10 @@ const HEADER = `# Written by \`matriarch adopt\`. It holds passwords. What is be
 `
 
 async function writeConfiguration(path: string, document: JsonObject, owner: ServerOwner): Promise<void> {
+  const configDir = sectionAt(document, 'postgresql')['config_dir']
+  // A joining host may have no Debian cluster. The leader's settings, which come with the copy, include `conf.d`.
+  if (typeof configDir === 'string' && !existsSync(configDir))
+    await mkdir(join(configDir, 'conf.d'), { recursive: true })
   await replaceAsOwner(path, `${HEADER}${printGenerated(document)}`, owner)
   await checkConfiguration(path)
 }
