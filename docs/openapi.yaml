@@ -4058,6 +4058,11 @@ components:
             type: array
             items: {type: string}
             description: Causes that need different advice. Only some codes have them, and later releases may add reasons
+          subjects:
+            type: array
+            items: {type: string}
+            description: The names that it is about, such as missing libraries
+          facts: {type: object, description: What its text is made from. The form may change with any release}
     TopologyMember:
       type: object
       required: [name, role, state, api_url]

@@ -189,6 +189,10 @@ export type Problems = ReadonlyArray<{
   readonly text: string
   /** Causes that need different advice. Only some codes have them, and later releases may add reasons */
   readonly reasons?: readonly string[]
+  /** The names that it is about, such as missing libraries */
+  readonly subjects?: readonly string[]
+  /** What its text is made from. The form may change with any release */
+  readonly facts?: Readonly<Record<string, unknown>>
 }>
 
 export interface TopologyMember {

@@ -10,10 +10,11 @@ import type { ReadOnlySite, Route } from '../api/routes.ts'
 import { pendingRequest } from '../cluster/keys/failover-request.ts'
 import { adjustedTiming, MINIMUM_GUARDED_TIMING } from '../cluster/settings/settings.ts'
 import { smallestSafeTimeoutMs } from '../cluster/silences.ts'
+import { read } from '../cluster/text/schema.ts'
 import { conversionText } from '../diagnostics/conversion.ts'
-import { readLatentFaults } from '../diagnostics/doctor/latent-faults.ts'
 import { migratingMembersOf } from '../diagnostics/migration.ts'
 import { Fields } from '../diagnostics/status/reading/fields.ts'
+import { LatentFault } from '../ports/checkup.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { ReadingControl } from '../ports/control.ts'
 import type { MemberReply } from '../ports/insight.ts'
@@ -125,7 +126,9 @@ function parseMeasurements(reply: MemberReply, name: string, scope: string): Obs
   if (!measured) return whyNot(reply)
   const fields = new Fields(document)
   const obstacle = fields.text('obstacle')
-  const latent_faults = Array.isArray(fields.json('latent_faults')) ? readLatentFaults(fields) : null
+  const latent_faults = Array.isArray(fields.json('latent_faults'))
+    ? fields.list('latent_faults', ({ whole }) => read(LatentFault, whole))
+    : null
   return {
     ...measured,
     troubles: fields.texts('troubles'),
