@@ -1,11 +1,9 @@
+import type { Option } from './cli/options.ts'
+
 // Generates the shell completion scripts of `matriarchctl` for bash, zsh and fish from the declarations of its commands.
 
-export interface CompletedOption {
-  readonly names: readonly string[]
-  /** `null` for a flag. `[a|b]` means one of these words. */
-  readonly metavar: string | null
-  readonly help: string
-}
+/** A `metavar` such as `[a|b]` means one of these words. */
+type CompletedOption = Omit<Option<unknown>, 'read'>
 
 export interface CompletedCommand {
   readonly name: string
@@ -18,19 +16,8 @@ export interface CompletedCommand {
 }
 
 /** The options that come before the command. */
-const GLOBAL = [
-  '-c',
-  '--config-file',
-  '-d',
-  '--dcs',
-  '--dcs-url',
-  '--observer',
-  '-k',
-  '--insecure',
-  '--strict',
-  '--help',
-]
 const GLOBAL_WITH_VALUE = ['-c', '--config-file', '-d', '--dcs', '--dcs-url', '--observer']
+const GLOBAL = [...GLOBAL_WITH_VALUE, '-k', '--insecure', '--strict', '--help']
 /** Options whose value is the name of a member. */
 const MEMBER_OPTIONS = ['--candidate', '--leader', '--primary', '--member', '-m']
 

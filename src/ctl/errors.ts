@@ -18,3 +18,13 @@ export function messageOf(error: unknown): string {
     .map((line) => line.trim())
   return lines.filter((line) => line !== '').join(' ')
 }
+
+/** The text after `Error:`. Only our own messages keep their lines. */
+export function shownError(error: unknown): string {
+  return error instanceof CtlError ? error.message : messageOf(error)
+}
+
+/** Ends a command that has not changed anything yet, because of an error of a library. */
+export function failUnchanged(error: unknown): never {
+  throw new CtlError(`Nothing was changed: ${errorText(error)}`)
+}

@@ -4,13 +4,14 @@ import type { ConfigFiles } from '../config/files.ts'
 import type { Log } from '../ports/log.ts'
 import { withRouterFile } from './application-host/configuration.ts'
 import { relayedStores } from './application-host/relayed-store.ts'
+import type { Given } from './cli/command.ts'
 import { commandHelp, programHelp, usageLine } from './cli/help.ts'
 import { flag, text } from './cli/options.ts'
 import { parseOptions, readArguments } from './cli/parse.ts'
 import { COMMANDS } from './commands.ts'
 import { type CtlConfiguration, loadConfiguration } from './configuration/configuration.ts'
 import { ctlLog, logLevel } from './configuration/ctl-log.ts'
-import { Aborted, CtlError, messageOf, SetupError, UsageError } from './errors.ts'
+import { Aborted, SetupError, shownError, UsageError } from './errors.ts'
 import type { MemberApi, RaftGroup, Session, Stores } from './session.ts'
 
 /** The tool's environment: the parts of a session that do not depend on the configuration. */
@@ -90,24 +91,17 @@ export async function runProgram(world: CtlEnvironment, argv: readonly string[])
         exitCode = code
       },
     })
-    await command.runWith(session, args, given.options)
+    await command.run(session, args, given.options)
     return exitCode === 0 && hasRefusal && options.strict ? REFUSED : exitCode
   } catch (error) {
     return reportError(world, errorContext, error)
   }
 }
 
-interface GlobalOptions {
-  readonly configFile: string | null
-  readonly dcsUrl: string | null
-  readonly observer: string | null
-  readonly insecure: boolean
-  readonly strict: boolean
-}
+type GlobalOptions = Given<typeof GLOBAL_OPTIONS>
 
 /** A value on the command line overrides its variable, and an empty variable counts as unset. */
-function withEnvironment(given: Readonly<Record<string, unknown>>, { env, program }: CtlEnvironment): GlobalOptions {
-  const options = given as unknown as GlobalOptions
+function withEnvironment(options: GlobalOptions, { env, program }: CtlEnvironment): GlobalOptions {
   return {
     configFile: options.configFile ?? (env['PATRONICTL_CONFIG_FILE'] || null),
     dcsUrl: options.dcsUrl ?? (env['DCS_URL'] || null),
@@ -142,12 +136,8 @@ function openSession(
     async withConfigFile(configFile) {
       // The `PATRONI_*` variables are dropped, because they would override the other cluster's file with this cluster's scope and DCS.
       const env = Object.fromEntries(Object.entries(world.env).filter(([name]) => !name.startsWith('PATRONI_')))
-      return openSession(
-        world,
-        await loadConfiguration({ ...world, env, configFile, dcsUrl: null, insecure }),
-        insecure,
-        outcome,
-      )
+      const other = await loadConfiguration({ ...world, env, configFile, dcsUrl: null, insecure })
+      return openSession(world, other, insecure, outcome)
     },
     // The clients are opened on first use, because `version` runs without any DCS.
     get stores() {
@@ -186,7 +176,7 @@ function reportError(world: CtlEnvironment, errorContext: ErrorContext, error: u
   }
   if (error instanceof Aborted) terminal.writeError('Aborted!\n')
   else {
-    terminal.writeError(`Error: ${error instanceof CtlError ? error.message : messageOf(error)}\n`)
+    terminal.writeError(`Error: ${shownError(error)}\n`)
     if (error instanceof SetupError && errorContext.foundFile !== null)
       terminal.writeError(`The configuration was read from ${errorContext.foundFile}.\n`)
   }

@@ -5,15 +5,19 @@ export interface PrettyColumn {
   readonly align: 'left' | 'right'
 }
 
+export const rightAligned = (header: string): PrettyColumn => ({ header, align: 'right' })
+
 /**
  * Formats a table with a frame, and its title in the top border (spec ctl.md 4.5). Nothing is cut to the terminal's width.
+ * @param headers a column that is only a header is aligned to the left
  * @param rows cells as text, in column order; a cell may have several lines
  */
 export function prettyTable(
-  columns: readonly PrettyColumn[],
+  headers: readonly (PrettyColumn | string)[],
   rows: readonly (readonly string[])[],
-  title?: string,
+  title = '',
 ): string {
+  const columns = headers.map((one): PrettyColumn => (typeof one === 'string' ? { header: one, align: 'left' } : one))
   const cells = rows.map((row) => row.map((cell) => cell.split('\n')))
   const widths = columns.map(({ header }, i) =>
     Math.max(displayWidth(header), ...cells.flatMap((row) => (row[i] ?? []).map(displayWidth))),
@@ -27,7 +31,7 @@ export function prettyTable(
   }
   const isTall = cells.some((row) => row.some((cell) => cell.length > 1))
   const body = cells.flatMap((row, i) => (isTall && i > 0 ? [rule, ...block(row)] : block(row)))
-  return [titled(rule, title ?? ''), line(columns.map(({ header }) => header)), rule, ...body, rule].join('\n') + '\n'
+  return [titled(rule, title), line(columns.map(({ header }) => header)), rule, ...body, rule].join('\n') + '\n'
 }
 
 function titled(rule: string, title: string): string {

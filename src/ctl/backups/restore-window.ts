@@ -70,7 +70,7 @@ export async function checkRecoveryWindow(session: Session, wanted: RestoreReque
   const commitMs = await reader.lastCommit(files, repository, span, host, signal)
   const untilMs = commitMs === null ? null : lastRestorableMs(commitMs)
   const why = `${whyItEnds(span)}${untilMs === null ? '' : `, so replay stops at ${printUtcSeconds(untilMs)}`}`
-  // `gapAt` is the first missing segment. The restore is told that the archive ends there, because PostgreSQL reads ahead and would fail at it.
+  // The restore is told that the archive ends at the first missing segment, because PostgreSQL reads ahead and would fail at it.
   const gapAt = /^[0-9A-F]{24}/.exec(span.missing ?? '')?.[0]
   const backups = span.backups.map((one) => (gapAt === undefined ? one : { ...one, gapAt }))
   if (atMs === null) return { backups, shortfall: why }

@@ -13,7 +13,7 @@ import {
 import { type Backup, backupBefore, type Repository } from '../../backup/core/repository.ts'
 import { backupFor, databaseFor, parseMoment } from '../../backup/core/restorable.ts'
 import { backupsLeadingTo, knownTimelines, type TimelineFacts, timelineAt } from '../../backup/core/timelines.ts'
-import { followedTimeline, NOT_AS_ROOT } from '../../backup/make-copy.ts'
+import { followedTimeline, makeCopy, NOT_AS_ROOT } from '../../backup/make-copy.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import {
   type BackupTool,
@@ -35,6 +35,7 @@ import { callMember, hasStatus, textOf } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
+import { ProgressDisplay } from '../term/progress-display.ts'
 import { checkRecoveryWindow } from './restore-window.ts'
 import { type GivenPoint, readPoint } from './target-options.ts'
 
@@ -172,19 +173,12 @@ export async function planRestore(
   // For a backup from before a major upgrade, `dataDir` is not passed. pgBackRest would find the upgraded database in that directory, and fetch the
   // WAL of the new version.
   const host = { binDir, dataDir: isBeforeUpgrade ? null : (session.config.member?.dataDir ?? null) }
+  const wanted = { tool, repository, histories, atMs, present: timelineToReach, host }
   // For a time or the newest state, the recovery window shows from which backups the archived WAL reaches the target.
   const restorable =
     followed === null || given.outsideWindow || point !== null
       ? null
-      : await checkRecoveryWindow(session, {
-          tool,
-          repository,
-          histories,
-          atMs,
-          followed,
-          present: timelineToReach,
-          host,
-        })
+      : await checkRecoveryWindow(session, { ...wanted, followed })
   const backup = point
     ? backupOfPoint(backups, point, given.backup)
     : ((restorable && backupBefore(restorable.backups, atMs ?? Number.POSITIVE_INFINITY)) ?? backupOnTimeline)
@@ -235,6 +229,20 @@ export async function skipUsedTimelines(plan: RestorePlan, dataDir: string): Pro
   const followed = followedTimeline(plan)
   const passed = followed === null ? null : await skipTimelines(dataDir, followed, timelineOf(plan.lastTimeline + 1))
   if (passed && 'refusal' in passed) throw new CtlError(passed.refusal)
+}
+
+/** Restores the backup and starts the copy, and shows the progress. @param failed how the message of a failure begins */
+export async function restoreCopy(
+  session: Session,
+  request: Omit<Parameters<typeof makeCopy>[0], 'onProgress'>,
+  failed = 'Nothing was changed',
+): Promise<{ readonly lastCommit: string | null }> {
+  const display = new ProgressDisplay(session)
+  const made = await display.during(() =>
+    makeCopy({ ...request, onProgress: display.report }, session.clock, session.signal),
+  )
+  if (made.kind === 'failed') throw new CtlError(`${failed}: ${made.reason}`)
+  return made
 }
 
 /** Returns the warning that the restored data lack later commits, for the confirmation prompt. It is empty if none is known to be missing. */

@@ -72,9 +72,8 @@ export async function setUpBackups(session: Session, request: SetupRequest): Pro
   if (configDir !== null && !isPlainPath(configDir))
     throw new UsageError(`Invalid value for '--config-dir': '${configDir}' is not an absolute path without spaces.`)
   const { settings } = await groupToSetUp(session, cluster)
-  // `present` is the pgBackRest configuration file that an earlier setup has installed. Its directory is kept unless `--config-dir` names another.
-  const present = managedFile(settings.backup)
-  const folder = configDir ?? (present === null ? CONFIG_DIR : dirname(present))
+  const installedFile = managedFile(settings.backup)
+  const folder = configDir ?? (installedFile === null ? CONFIG_DIR : dirname(installedFile))
   const before = await awaitReadyCluster(session, cluster, null).catch(rethrowAsUnchanged)
   const { members, leader } = before
   const runStep = stepRunner(session, storage, folder, members)

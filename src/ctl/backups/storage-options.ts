@@ -12,6 +12,7 @@ import {
   type Storage,
 } from '../../backup/core/storage.ts'
 import { installedStorage } from '../../backup/storage/file.ts'
+import type { Given } from '../cli/command.ts'
 import { flag, text } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
@@ -31,11 +32,14 @@ export const REPOSITORY_OPTION = text(
   'LOCATION',
 )
 
-export interface StorageChoice {
-  readonly s3Region: string | null
-  readonly s3Endpoint: string | null
-  readonly s3CaFile: string | null
-  readonly encrypted: boolean
+/** @throws {UsageError} for an option of pgBackRest beside `--tool wal-g` */
+export function checkToolOptions({
+  tool,
+  stanza,
+  repository,
+}: Record<'tool' | 'stanza' | 'repository', string | null>): void {
+  if (tool === 'wal-g' && stanza !== null) throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
+  if (tool === 'wal-g' && repository !== null) throw new UsageError('--repository is for pgBackRest.')
 }
 
 const PASSPHRASE = 'PGBACKREST_REPO1_CIPHER_PASS'
@@ -48,9 +52,8 @@ export async function readStorage(
   { tools, terminal }: Pick<Session, 'tools' | 'terminal'>,
   option: string,
   location: string | null,
-  { s3Region, s3Endpoint, s3CaFile, encrypted }: StorageChoice,
+  { s3Region, s3Endpoint, s3CaFile, encrypted }: Given<typeof STORAGE_OPTIONS>,
 ): Promise<Storage | null> {
-  // `bucket` is undefined if the location is a directory, or is not given.
   const [, bucket, prefix = ''] = /^s3:\/\/([^/]*)(.*)$/.exec(location ?? '') ?? []
   if (bucket === undefined && (s3Region ?? s3Endpoint ?? s3CaFile) !== null)
     throw new UsageError(`--s3-region, --s3-endpoint and --s3-ca-file need ${option} s3://BUCKET/PATH.`)

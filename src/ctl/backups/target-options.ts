@@ -1,5 +1,6 @@
 import { positionPoint, type RecoveryPoint } from '../../backup/core/recovery-point.ts'
 import { LSN_FORM, RESTORE_POINT_FORM } from '../../cluster/wal/recovery-target.ts'
+import type { Given } from '../cli/command.ts'
 import { text } from '../cli/options.ts'
 import { UsageError } from '../errors.ts'
 
@@ -10,11 +11,7 @@ export const POINT_OPTIONS = {
   backup: text('--backup', 'With --restore-point: a backup from before it. Without it: the oldest', 'LABEL'),
 }
 
-export interface GivenPoint {
-  readonly lsn: string | null
-  readonly restorePoint: string | null
-  readonly backup: string | null
-}
+export type GivenPoint = Given<typeof POINT_OPTIONS>
 
 /** @throws {UsageError} */
 export function readPoint({ at, lsn, restorePoint, backup }: GivenPoint & { at: string | null }): RecoveryPoint | null {

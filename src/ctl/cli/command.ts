@@ -7,7 +7,7 @@ export interface CommandEntry {
   /** The command also works on an application's host, with the file of `matriarch router`. */
   readonly takesRouterFile?: true
   /** Only the command that runs is loaded. */
-  load(): Promise<{ readonly default: AnyCommand }>
+  load(): Promise<{ readonly default: Command }>
 }
 
 export type Options = Readonly<Record<string, Option<unknown>>>
@@ -27,23 +27,7 @@ export interface Command<A extends Arguments = Arguments, O extends Options = Op
   run(session: Session, args: Given<A>, options: Given<O>): Promise<void>
 }
 
-/** A command with the types of its arguments and options erased, so that all commands fit one table. */
-export interface AnyCommand {
-  readonly description: string
-  readonly arguments: Arguments
-  readonly options: Options
-  runWith(
-    session: Session,
-    args: Readonly<Record<string, unknown>>,
-    options: Readonly<Record<string, unknown>>,
-  ): Promise<void>
-}
-
-export function defineCommand<const A extends Arguments, const O extends Options>(command: Command<A, O>): AnyCommand {
-  return {
-    description: command.description,
-    arguments: command.arguments,
-    options: command.options,
-    runWith: (session, args, options) => command.run(session, args as Given<A>, options as Given<O>),
-  }
+/** Infers the types that `run` gets, and then forgets them, so that all commands fit one table. */
+export function defineCommand<const A extends Arguments, const O extends Options>(command: Command<A, O>): Command {
+  return command
 }

@@ -1,5 +1,6 @@
 // Formats the usage line and the `--help` pages of `matriarchctl`.
 
+import { wrap } from '../status/wrap.ts'
 import type { Arguments, Options } from './command.ts'
 import type { Option } from './options.ts'
 import { TASKS } from './tasks.ts'
@@ -34,13 +35,8 @@ export function programHelp(
   summaryOf: (command: string) => string,
 ): string {
   const left = leftColumnWidth(Object.values(TASKS).flat())
-  const groups = Object.entries(TASKS).map(
-    ([task, names]) =>
-      `${task}:\n${columns(
-        names.map((name) => [name, summaryOf(name)]),
-        left,
-      )}`,
-  )
+  const rowOf = (name: string) => [name, summaryOf(name)] as const
+  const groups = Object.entries(TASKS).map(([task, names]) => `${task}:\n${columns(names.map(rowOf), left)}`)
   return [`${usage}\n\n${wrapped(description, 2)}\n`, ...groups, optionList(options)].join('\n')
 }
 
@@ -78,13 +74,5 @@ function columns(
 }
 
 function wrapped(text: string, indent: number): string {
-  const lines: string[] = []
-  let line = ''
-  for (const part of text.split(/\s+/)) {
-    if (line !== '' && indent + line.length + 1 + part.length > WIDTH) {
-      lines.push(line)
-      line = part
-    } else line = line === '' ? part : `${line} ${part}`
-  }
-  return [...lines, line].map((one) => ' '.repeat(indent) + one).join('\n')
+  return wrap(text.replace(/\s+/g, ' '), WIDTH - indent, ' '.repeat(indent)).join('\n')
 }

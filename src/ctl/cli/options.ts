@@ -68,17 +68,16 @@ export function float(names: string, help: string): Option<number | null> {
 }
 
 /** An option whose value is one of a few words. Case matters. */
-export function choice<const C extends readonly string[]>(
-  names: string,
-  choices: C,
-  help: string,
-): Option<C[number] | null> {
+export function choice<const C extends string>(names: string, choices: readonly C[], help: string): Option<C | null> {
   const option = { names: spellings(names), metavar: `[${choices.join('|')}]`, help }
-  return converted(option, (given) => {
-    if (choices.includes(given)) return given
-    const known = choices.map((one) => `'${one}'`).join(', ')
-    throw new UsageError(`Invalid value for ${optionLabel(option)}: '${given}' is not one of ${known}.`)
-  })
+  return converted(option, (given) => oneOf(choices, given, optionLabel(option)))
+}
+
+function oneOf<C extends string>(choices: readonly C[], given: string | undefined, label: string): C {
+  const chosen = choices.find((one) => one === given)
+  if (chosen !== undefined) return chosen
+  const known = choices.map((one) => `'${one}'`).join(', ')
+  throw new UsageError(`Invalid value for ${label}: '${given}' is not one of ${known}.`)
 }
 
 /** The same option with a value for when it is absent. */
@@ -99,15 +98,11 @@ export function variadic(metavar: string): Argument<readonly string[]> {
 }
 
 /** A mandatory argument that is one of a few words. */
-export function word<const C extends readonly string[]>(choices: C): Argument<C[number]> {
+export function word<const C extends string>(choices: readonly C[]): Argument<C> {
   const metavar = `{${choices.join('|')}}`
-  return {
-    metavar,
-    kind: 'required',
-    read: ([given]) => {
-      if (choices.includes(given as string)) return given as C[number]
-      const known = choices.map((one) => `'${one}'`).join(', ')
-      throw new UsageError(`Invalid value for '${metavar}': '${given}' is not one of ${known}.`)
-    },
-  }
+  return { metavar, kind: 'required', read: ([given]) => oneOf(choices, given, `'${metavar}'`) }
 }
+
+export const GROUP_OPTION = integer('--group', 'Citus group')
+export const FORCE_OPTION = flag('--force', 'Ask no questions')
+export const JSON_OPTION = flag('--json', 'Print a JSON document')

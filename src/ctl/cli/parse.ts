@@ -1,11 +1,9 @@
 import { CommanderError, Command as Parser, Option as ParserOption } from 'commander'
 import { UsageError } from '../errors.ts'
-import type { Arguments, Options } from './command.ts'
-import type { Argument } from './options.ts'
+import type { Arguments, Given, Options } from './command.ts'
 
-export interface Parsed {
-  /** The values by their declared names. */
-  readonly options: Readonly<Record<string, unknown>>
+export interface Parsed<O extends Options> {
+  readonly options: Given<O>
   readonly operands: readonly string[]
   readonly help: boolean
 }
@@ -15,7 +13,11 @@ export interface Parsed {
  * @param stopAtOperand everything from the first operand on is left to the subcommand
  * @throws {UsageError}
  */
-export function parseOptions(declared: Options, argv: readonly string[], stopAtOperand: boolean): Parsed {
+export function parseOptions<O extends Options>(
+  declared: O,
+  argv: readonly string[],
+  stopAtOperand: boolean,
+): Parsed<O> {
   const texts = new Map<string, string[]>()
   let help = false
   const parser = new Parser()
@@ -41,7 +43,7 @@ export function parseOptions(declared: Options, argv: readonly string[], stopAtO
   if (unknownOption !== undefined) throw unknownOptionError(unknownOption, declared)
   const options: Record<string, unknown> = {}
   if (!help) for (const [key, option] of Object.entries(declared)) options[key] = option.read(texts.get(key) ?? [])
-  return { options, operands, help }
+  return { options: options as Given<O>, operands, help }
 }
 
 function splitArguments(parser: Parser, argv: readonly string[]): ReturnType<Parser['parseOptions']> {
@@ -67,29 +69,15 @@ function unknownOptionError(given: string, declared: Options): UsageError {
  */
 export function readArguments(declared: Arguments, operands: readonly string[]): Record<string, unknown> {
   const entries = Object.entries(declared)
-  const variadicAt = entries.findIndex(([, argument]) => argument.kind === 'variadic')
-  const countAfterVariadic = variadicAt < 0 ? 0 : entries.length - variadicAt - 1
-  const countBeforeVariadic = variadicAt < 0 ? entries.length : variadicAt
-  const surplus = operands.length - countBeforeVariadic - countAfterVariadic
-  const taken = (index: number): readonly string[] => {
-    if (index < countBeforeVariadic) return operands.slice(index, index + 1)
-    if (index === variadicAt) return operands.slice(countBeforeVariadic, countBeforeVariadic + Math.max(0, surplus))
-    const position = countBeforeVariadic + Math.max(0, surplus) + (index - variadicAt - 1)
-    return operands.slice(position, position + 1)
-  }
+  const left = [...operands]
   const read: Record<string, unknown> = {}
   for (const [index, [key, argument]] of entries.entries()) {
-    const given = taken(index)
-    if (argument.kind === 'required' && given.length === 0) throw missing(argument)
+    const laterArguments = entries.length - index - 1
+    const given = left.splice(0, argument.kind === 'variadic' ? left.length - laterArguments : 1)
+    if (argument.kind === 'required' && given.length === 0)
+      throw new UsageError(`Missing argument '${argument.metavar}'.`)
     read[key] = argument.read(given)
   }
-  if (variadicAt < 0 && surplus > 0) {
-    const extra = operands.slice(countBeforeVariadic)
-    throw new UsageError(`Got unexpected extra argument${extra.length > 1 ? 's' : ''} (${extra.join(' ')})`)
-  }
-  return read
-}
-
-function missing(argument: Argument<unknown>): UsageError {
-  return new UsageError(`Missing argument '${argument.metavar}'.`)
+  if (left.length === 0) return read
+  throw new UsageError(`Got unexpected extra argument${left.length > 1 ? 's' : ''} (${left.join(' ')})`)
 }

@@ -30,10 +30,7 @@ export default defineCommand({
     const plan = planAdmission({ file: session.config.document, dynamic, members }, hosts, replace)
     if (typeof plan === 'string') throw new CtlError(`Nothing was changed: ${plan}`)
     if (check) return
-    if (isSameValue(plan.dynamic, dynamic)) {
-      session.terminal.write('Not changed\n')
-      return
-    }
+    if (isSameValue(plan.dynamic, dynamic)) return session.terminal.write('Not changed\n')
     await storeConfig(session, { cluster, group: null }, plan.dynamic, version)
     for (const note of plan.notes) session.terminal.write(`${note}\n`)
   },

@@ -3,7 +3,7 @@ import { isObject, type Json, type JsonObject, sectionOf } from '../../cluster/t
 import { inOneLine, textForm } from '../../cluster/text/values.ts'
 import { parseWindow, windowLines } from '../../cluster/wal/recovery-window.ts'
 import { ago, byteText, shownMoment } from '../../terminal/backup-text.ts'
-import { prettyTable } from '../../terminal/pretty.ts'
+import { prettyTable, rightAligned } from '../../terminal/pretty.ts'
 import { awaitBackup, backupReport, memberFor, objectsIn, requestWork } from '../backups/backup-wait.ts'
 import { setUpBackups } from '../backups/setup.ts'
 import { readStorage, STORAGE_OPTIONS } from '../backups/storage-options.ts'
@@ -90,15 +90,7 @@ export async function readReport(session: Session, group: Group): Promise<JsonOb
 
 function reportText(report: JsonObject, nowMs: number, cluster: string): string {
   const backups = objectsIn(report['backups'])
-  const columns = [
-    { header: 'Backup', align: 'left' },
-    { header: 'Type', align: 'left' },
-    { header: 'Finished', align: 'left' },
-    { header: 'Database', align: 'right' },
-    { header: 'Stored', align: 'right' },
-    { header: 'TL', align: 'right' },
-    { header: 'Test restore', align: 'left' },
-  ] as const
+  const columns = ['Backup', 'Type', 'Finished', ...['Database', 'Stored', 'TL'].map(rightAligned), 'Test restore']
   const row = (one: JsonObject): readonly string[] => [
     text(one['label']),
     text(one['type']),
@@ -114,7 +106,7 @@ function reportText(report: JsonObject, nowMs: number, cluster: string): string 
     ...row(one),
   ])
   const earlierTable = prettyTable(
-    [{ header: 'PostgreSQL', align: 'right' }, ...columns],
+    [rightAligned('PostgreSQL'), ...columns],
     earlier,
     ' From before a major upgrade or its rollback: only for matriarchctl clone --at ',
   )

@@ -1,6 +1,6 @@
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional } from '../cli/options.ts'
+import { FORCE_OPTION, GROUP_OPTION, optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import { callMember, hasStatus, reportFailure } from '../members/calls.ts'
@@ -13,8 +13,8 @@ export default defineCommand({
     'Create a new, empty cluster although Raft partners or bootstrap.members are absent. It is refused where a cluster exists or a member shows data.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
-    force: flag('--force', 'Ask no questions'),
+    group: GROUP_OPTION,
+    force: FORCE_OPTION,
   },
   async run(session, args, { group, force }) {
     const { terminal } = session

@@ -1,14 +1,13 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { certificatesIn, isSignedBy } from '../../config/tls/certificates.ts'
-import { errorText } from '../../postgres/files.ts'
 import { checkSigner } from '../../system/host-certificates.ts'
 import { renewedHostCertificate, TLS_FILES } from '../../system/host-files.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, text, word } from '../cli/options.ts'
 import { clusterName } from '../dcs/reading.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, failUnchanged } from '../errors.ts'
 import {
   type Authority,
   BOTH_AUTHORITIES,
@@ -26,7 +25,7 @@ import {
   localCertificates,
 } from '../hosts/certificate-holders.ts'
 import type { Session } from '../session.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 
 export default defineCommand({
   description:
@@ -45,13 +44,11 @@ export default defineCommand({
   },
   async run(session, { action }, { ca, days: givenDays, local, force }) {
     const days = validityDays(givenDays)
-    // A holder is a host with its certificate, the CAs that it trusts (`authorities`), and a way to replace either. `absent` has a text for each host
-    // that cannot take part, which says why.
     const localHost = await localCertificates(session)
     const holders = local ? { present: [localHost], absent: [] } : await clusterCertificates(session)
     if (action === 'status') show(session, holders.present)
     else if (action === 'renew') await renew(session, holders.present, readAuthority(session, ca), days)
-    else await rotate(session, holders, { ca, days, force, own: localHost })
+    else await rotate(session, holders, { ca, days, force, localHost })
     if (holders.absent.length > 0) throw new CtlError(`Left out: ${holders.absent.join('; ')}`)
     if (local && action !== 'status')
       session.terminal.write('Now reload or start the agent: systemctl reload-or-restart matriarch\n')
@@ -59,9 +56,7 @@ export default defineCommand({
 })
 
 function show({ terminal }: Session, holders: readonly CertificateHost[]): void {
-  const columns = ['Member', 'Valid until', 'Trusted CA', 'CA valid until', 'Is its signer'].map(
-    (header) => ({ header, align: 'left' }) as const,
-  )
+  const columns = ['Member', 'Valid until', 'Trusted CA', 'CA valid until', 'Is its signer']
   const rows = holders.flatMap(({ name, certificate, authorities }) =>
     certificatesIn(authorities).map((one) => [
       name,
@@ -102,10 +97,7 @@ async function checkCaMaySign(
   holders: readonly CertificateHost[],
   authority: Authority,
 ): Promise<void> {
-  for (const holder of holders)
-    await checkSigner(authority, holder, clock.wallMs()).catch((error: unknown) => {
-      throw new CtlError(`Nothing was changed: ${errorText(error)}`)
-    })
+  for (const holder of holders) await checkSigner(authority, holder, clock.wallMs()).catch(failUnchanged)
 }
 
 async function sign(
@@ -120,6 +112,13 @@ async function sign(
   terminal.write(`${holder.name}: its certificate is valid until ${lastDay(pem)}\n`)
 }
 
+interface Rotation {
+  readonly ca: string | null
+  readonly days: number
+  readonly force: boolean
+  readonly localHost: CertificateHost
+}
+
 /**
  * Moves all hosts to a new CA in three rounds: trust the new CA, get a certificate from it, and stop trusting the old CA.
  * Invariant: every member trusts the CA of every member's certificate. So each round ends on all members before the next begins. A repeated run
@@ -128,12 +127,7 @@ async function sign(
 async function rotate(
   session: Session,
   { present, absent }: CertificateHosts,
-  {
-    ca,
-    days,
-    force,
-    own: localHost,
-  }: { readonly ca: string | null; readonly days: number; readonly force: boolean; readonly own: CertificateHost },
+  { ca, days, force, localHost }: Rotation,
 ): Promise<void> {
   const { terminal } = session
   if (absent.length > 0)
@@ -161,10 +155,8 @@ async function rotate(
   const both = join(directory, BOTH_AUTHORITIES)
   const needed = existsSync(both) ? both : `${join(directory, TLS_FILES.ca)} beside the old CA`
   terminal.write(`Clients, routers and load balancers that verify the servers now need ${needed}\n`)
-  if (!force && !(await confirm(terminal, 'Do they have it?')))
-    throw new CtlError(
-      'The members still use their old certificates. Run the same command again when the clients are ready',
-    )
+  const notYet = 'The members still use their old certificates. Run the same command again when the clients are ready'
+  if (!force) await requireYes(terminal, 'Do they have it?', notYet)
   for (const holder of present) await sign(session, holder, authority, days)
   // Witnesses are last in the list, and the order is reversed so that a member is the last to trust the old CA. Only members report problems, so
   // `status` can then show a rotation that was interrupted here.

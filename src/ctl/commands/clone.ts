@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { userInfo } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
-import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
+import { copyPlaceObstacle } from '../../backup/make-copy.ts'
 import { BACKUP_TOOLS } from '../../cluster/settings/backup-plan.ts'
 import { quoteIdentifier } from '../../cluster/text/sql.ts'
 import { appendFile } from '../../files/write.ts'
@@ -11,12 +11,14 @@ import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
   planRestore,
   type RestorePlan,
+  restoreCopy,
   skipUsedTimelines,
   sourceText,
   TIMELINE_OPTION,
   untilText,
 } from '../backups/restoring.ts'
 import {
+  checkToolOptions,
   REPOSITORY_OPTION,
   readStorage,
   STORAGE_OPTIONS,
@@ -32,7 +34,6 @@ import type { Group } from '../dcs/snapshot.ts'
 import { DcsUnreachableError } from '../dcs/without-store.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
-import { ProgressDisplay } from '../term/progress-display.ts'
 
 export default defineCommand({
   description:
@@ -61,41 +62,28 @@ export default defineCommand({
     ...STORAGE_OPTIONS,
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
-  async run(session, args, { at, lsn, restorePoint, backup, timeline, outsideWindow, ...more }) {
-    const { into, port, databases, stanza, tool, binDir, repository, ...choices } = more
+  async run(session, args, options) {
+    const { into, port, databases, stanza, tool, repository } = options
     const { config } = session
     if (into === null) throw new UsageError("Missing option '--into'.")
     if (!isAbsolute(into) || resolve(into) === '/')
       throw new CtlError(`--into ${into}: expected a path that begins with /`)
     if (databases.includes('')) throw new UsageError('--database: expected the name of a database.')
-    if (tool === 'wal-g' && stanza !== null) throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
-    if (tool === 'wal-g' && repository !== null) throw new UsageError('--repository is for pgBackRest.')
+    checkToolOptions(options)
     if (config.member && `${resolve(into)}/`.startsWith(`${resolve(config.member.dataDir)}/`))
       throw new CtlError(`--into ${into}: expected a path outside the data directory of ${config.member.name}`)
     if (port < 1 || port > 65535) throw new CtlError(`--port ${port}: expected a number from 1 to 65535`)
     // An unreadable password fails the command now, instead of after the restore.
     if (config.member) requireSecrets(config.partial?.unread, /^postgresql\.authentication\.superuser\.password$/)
     const cluster = clusterName(session, args.cluster)
-    const givenStorage = await readStorage(session, '--repository', repository, choices)
+    const givenStorage = await readStorage(session, '--repository', repository, options)
     const group = await groupOrNull(session, cluster, stanza === null && tool === null && givenStorage === null)
     // Without `--repository` or a backup section in the DCS, the repository is looked up in this host's own
     // configuration.
     const storage =
       givenStorage ?? (group?.settings.backup || tool === 'wal-g' ? null : await storageOfHost(stanza ?? cluster))
     await withStorage(session, storage, async (command) => {
-      const plan = await planRestore(session, cluster, group, {
-        tool,
-        at,
-        lsn,
-        restorePoint,
-        backup,
-        timeline,
-        outsideWindow,
-        stanza,
-        command,
-        binDir,
-        isClone: true,
-      })
+      const plan = await planRestore(session, cluster, group, { ...options, command, isClone: true })
       await cloneFrom(session, plan, { cluster, into, port, databases })
     })
   },
@@ -113,7 +101,7 @@ async function cloneFrom(
   plan: RestorePlan,
   { cluster, into, port, databases }: CloneOrder,
 ): Promise<void> {
-  const { terminal, clock, signal, config } = session
+  const { terminal, config } = session
   const dataDir = resolve(into)
   const place: CopyServer = {
     dataDir,
@@ -135,15 +123,8 @@ async function cloneFrom(
     await skipUsedTimelines(plan, dataDir)
     await appendFile(join(dataDir, 'postgresql.auto.conf'), "archive_command = ''\n")
   }
-  const display = new ProgressDisplay(session)
-  const made = await display.during(() =>
-    makeCopy(
-      { ...plan, databases, place, member: config.member, beforeStart, onProgress: display.report },
-      clock,
-      signal,
-    ),
-  )
-  if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
+  const request = { ...plan, databases, place, member: config.member, beforeStart }
+  const made = await restoreCopy(session, request, 'No copy was made')
   if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
   const unopened = await whyNotOpened(session, place, user, databases)
   const verdict = plan.shortfall === null && unopened === null ? 'Success: it runs' : 'It runs, but is INCOMPLETE'

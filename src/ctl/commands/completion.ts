@@ -1,4 +1,4 @@
-import { type AnyCommand, type CommandEntry, defineCommand } from '../cli/command.ts'
+import { type Command, type CommandEntry, defineCommand } from '../cli/command.ts'
 import { choice, text, word } from '../cli/options.ts'
 import { type CompletedCommand, completionScript } from '../completion.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
@@ -10,7 +10,7 @@ import type { Session } from '../session.ts'
 const NAMES_MS = 2000
 
 /** Builds the `completion` command, which a shell's startup file runs, as in `source <(matriarchctl completion bash)`. */
-export function completionOf(entries: Readonly<Record<string, CommandEntry>>): AnyCommand {
+export function completionOf(entries: Readonly<Record<string, CommandEntry>>): Command {
   return defineCommand({
     description:
       'Print the completion script of a shell. bash: source <(matriarchctl completion bash); zsh: the same; fish: matriarchctl completion fish | source.',
@@ -31,11 +31,7 @@ export function completionOf(entries: Readonly<Record<string, CommandEntry>>): A
       }
       const commands = Object.entries(entries).map(async ([name, entry]): Promise<CompletedCommand> => {
         const { default: command } = await entry.load()
-        const options = Object.values(command.options).map(({ names: spelled, metavar, help }) => ({
-          names: spelled,
-          metavar,
-          help,
-        }))
+        const options = Object.values(command.options)
         const metavars = Object.values(command.arguments).map(({ metavar }) => metavar)
         const takes = { cluster: metavars.some(isCluster), members: metavars.includes('MEMBER_NAMES') }
         return { name, summary: entry.summary, options, words: metavars.flatMap(choicesIn), takes }

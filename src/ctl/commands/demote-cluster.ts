@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional, text } from '../cli/options.ts'
+import { FORCE_OPTION, flag, integer, optional, text } from '../cli/options.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { changeClusterRole } from '../failover/cluster-role.ts'
@@ -18,7 +18,7 @@ export default defineCommand({
       '--rejoin',
       'Bring a lost site back, or follow a major upgrade of the partner: the members keep their old data aside, and copy partner_site or --host',
     ),
-    force: flag('--force', 'Ask no questions'),
+    force: FORCE_OPTION,
   },
   async run(session, args, { host, port, restoreCommand, primarySlotName, rejoin, force }) {
     if (rejoin && restoreCommand)

@@ -12,7 +12,7 @@ import { readCheckup } from '../../diagnostics/doctor/read-checkup.ts'
 import type { MemberState } from '../../diagnostics/status/state.ts'
 import type { Checkup } from '../../ports/checkup.ts'
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional, text } from '../cli/options.ts'
+import { GROUP_OPTION, JSON_OPTION, optional, text } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, type KeyTreeId, tryStore } from '../dcs/reading.ts'
 import { answerText, callAt } from '../members/calls.ts'
 import type { Session } from '../session.ts'
@@ -29,10 +29,10 @@ export default defineCommand({
     'Check what would spoil a failover or a restore, and name the remedies. Changes nothing. Exit code: 0 fine, 1 warnings, 2 errors, 3 no error but something is unknown.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     ignore: text('--ignore', 'Leave out the findings with these codes, separated by commas', 'CODES'),
     members: text('--members', 'The members that the cluster should have, separated by commas', 'NAMES'),
-    json: flag('--json', 'Print a JSON document'),
+    json: JSON_OPTION,
   },
   async run(session, args, options) {
     const scope = clusterName(session, args.cluster)

@@ -1,28 +1,23 @@
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { defineCommand } from '../cli/command.ts'
-import { choice, integer, optional, text } from '../cli/options.ts'
+import { choice, GROUP_OPTION, optional, text } from '../cli/options.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
-import { allTargets } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { membersOfRole, ROLE_FILTERS } from '../members/roles.ts'
+import { membersByRoleOrName, ROLE_FILTERS } from '../members/roles.ts'
 
 /** Spec ctl.md 8.3. */
 export default defineCommand({
   description: 'Print a connection string for the first member that fits.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     role: choice('--role, -r', ROLE_FILTERS, 'Take the first member in this role instead of the leader'),
     member: text('--member, -m', 'Take the member of this name'),
   },
   async run(session, args, { group, role, member }) {
     if (role !== null && member !== null) throw new CtlError('--role and --member are mutually exclusive options')
     const snapshot = await readSnapshot(session, clusterName(session, args.cluster), group)
-    const found =
-      member === null
-        ? membersOfRole(snapshot, role ?? 'leader')
-        : allTargets(snapshot).filter(({ name }) => name === member)
-    const [first] = found
+    const [first] = membersByRoleOrName(snapshot, role, member)
     if (!first) throw new CtlError('Can not find a suitable member')
     const { host, port } = memberAddress(first.member)
     if (host === null) throw new CtlError(`Member ${first.name} does not publish its address`)

@@ -5,7 +5,7 @@ import { mergePatch } from '../../config/merge.ts'
 import type { Finding } from '../../config/sections/section.ts'
 import { differingState, editedConfig } from '../../config/stored-state.ts'
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional, text, texts } from '../cli/options.ts'
+import { flag, GROUP_OPTION, optional, text, texts } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readGroup, requireConfig } from '../dcs/reading.ts'
 import { changedConfig, isSameValue, parseMapping } from '../edit-config/config-edit.ts'
 import { logFindings, newFindings, refuseUnusable, warnOfPatroniTiming } from '../edit-config/config-findings.ts'
@@ -32,7 +32,7 @@ export default defineCommand({
   description: 'Change the dynamic configuration of a cluster in the DCS.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     quiet: flag('-q, --quiet', 'Print no diff'),
     set: texts('-s, --set', 'KEY=VALUE, such as ttl=30; a dot leads to a nested key. May be repeated', 'TEXT'),
     pg: texts('-p, --pg', 'NAME=VALUE of a PostgreSQL parameter, such as work_mem=16MB. May be repeated', 'TEXT'),

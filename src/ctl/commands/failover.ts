@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional, text } from '../cli/options.ts'
+import { flag, GROUP_OPTION, optional, text } from '../cli/options.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { manualFailover } from '../failover/manual-failover.ts'
 
@@ -8,7 +8,7 @@ export default defineCommand({
   description: 'Make a replica the leader, whether or not there is one.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     candidate: text('--candidate', 'The replica to promote'),
     site: text('--site', 'Offer only the candidates of this site'),
     wait: flag('--wait', 'Wait until every member follows the new leader'),

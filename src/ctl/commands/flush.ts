@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, integer, required, variadic, withDefault, word } from '../cli/options.ts'
+import { choice, FORCE_OPTION, GROUP_OPTION, required, variadic, withDefault, word } from '../cli/options.ts'
 import { readSnapshot, tryStore } from '../dcs/reading.ts'
 import type { Snapshot } from '../dcs/snapshot.ts'
 import { answersInTurn, answerText, callMember, hasStatus, reportFailure } from '../members/calls.ts'
@@ -17,9 +17,9 @@ export default defineCommand({
     target: word(['restart', 'switchover']),
   },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     role: withDefault(choice('--role, -r', ROLE_FILTERS, 'Cancel the restarts only of members in this role'), 'any'),
-    force: flag('--force', 'Ask no questions'),
+    force: FORCE_OPTION,
   },
   async run(session, args, { group, role, force }) {
     const snapshot = await readSnapshot(session, args.cluster, group)
@@ -52,10 +52,7 @@ async function flushRestarts(
 async function flushSwitchover(session: Session, snapshot: Snapshot): Promise<void> {
   const { terminal } = session
   const [main] = snapshot.groups
-  if (!main.view.failover?.scheduledAt) {
-    terminal.write('No pending scheduled switchover\n')
-    return
-  }
+  if (!main.view.failover?.scheduledAt) return terminal.write('No pending scheduled switchover\n')
   for await (const answer of answersInTurn(session, main, { method: 'DELETE', endpoint: 'switchover' })) {
     const body = answerText(answer.body)
     if (answer.status === 200 || answer.status === 404) {

@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, integer, text, variadic, withDefault } from '../cli/options.ts'
+import { choice, flag, GROUP_OPTION, text, variadic, withDefault } from '../cli/options.ts'
 import { clusterName, readSnapshotOrMembers } from '../dcs/reading.ts'
 import type { Snapshot } from '../dcs/snapshot.ts'
 import { requireKnownSite } from '../members/known-site.ts'
@@ -14,7 +14,7 @@ export default defineCommand({
   description: 'List the members of one cluster or several.',
   arguments: { clusters: variadic('CLUSTER_NAMES') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     site: text('--site', 'Only the members of this site'),
     extended: flag('-e, --extended', 'Show the columns for restarts and tags even if they are empty'),
     timestamp: flag('-t, --timestamp', 'Print the current time first'),

@@ -9,16 +9,15 @@ import { mergePatch } from '../../config/merge.ts'
 import { secretFilesOf } from '../../config/secret-files.ts'
 import { isWitness } from '../../config/sections/section-store.ts'
 import { printYaml } from '../../config/yaml/yaml-print.ts'
-import { errorText } from '../../postgres/files.ts'
 import { type HostCertificate, hostCertificate, withoutLocalhostText } from '../../system/host-certificates.ts'
 import { canonicalAddress, type Host, parseHost } from '../../system/host-files.ts'
 import { defineCommand } from '../cli/command.ts'
-import { flag, optional, required, text, word } from '../cli/options.ts'
+import { FORCE_OPTION, flag, optional, required, text, word } from '../cli/options.ts'
 import { changeRaftGroup, raftStatus } from '../dcs/raft-changes.ts'
 import { clusterName, readGroup, requireConfig } from '../dcs/reading.ts'
 import { isSameValue } from '../edit-config/config-edit.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
-import { CtlError, UsageError } from '../errors.ts'
+import { CtlError, failUnchanged, UsageError } from '../errors.ts'
 import { removalLoss } from '../failover/lost-commits.ts'
 import { DAYS_OPTION, trustedDirectory, validityDays, writeDirectory } from '../hosts/authority.ts'
 import { type LocalCertificateHost, localCertificates, memberHost } from '../hosts/certificate-holders.ts'
@@ -38,7 +37,7 @@ export default defineCommand({
     out: text('--out', "Directory to create for the new host's files; default: its name", 'DIRECTORY'),
     witness: flag('--witness', 'The new host runs no PostgreSQL and only votes'),
     reporting: flag('--reporting', 'The new host is a replica that never leads, confirms no commit and has no vote'),
-    force: flag('--force', 'Ask no questions'),
+    force: FORCE_OPTION,
   },
   async run(session, { action, first, second }, { ca, days, out, witness, reporting, force }) {
     const { terminal } = session
@@ -48,7 +47,6 @@ export default defineCommand({
       throw new UsageError(`--${witness ? 'witness' : 'reporting'} describes a new host; remove has none.`)
     if (isWitness(session.config.document))
       throw new CtlError('This host is a witness: run the command on a host with PostgreSQL')
-    // This host's name, its certificate files and the CAs that it trusts.
     const thisHost = await localCertificates(session)
     const joining = request.joining && {
       host: request.joining,
@@ -70,11 +68,9 @@ export default defineCommand({
       members: view.members,
       leader: lockOwner(view),
       synchronous: view.sync.voters,
-      // `isThere` says that a Raft member is reachable, which this host always is.
+      // No host has a connection to itself.
       group: status.members.map((one) => ({ ...one, isThere: one.isThere || one.address === status.self })),
     }
-    // The plan has the new dynamic configuration (`dynamic`), the new host's configuration (`file`), and the address of the host that leaves
-    // (`leaving`) with its entries in the Raft group (`leavingVoters`). A string is the reason for a refusal.
     const plan = planMembers(facts, request)
     if (typeof plan === 'string') throw new CtlError(`Nothing was changed: ${plan}`)
     if (joining && existsSync(joining.directory))
@@ -131,7 +127,7 @@ function otherSiteFile({ files }: LocalCertificateHost): Joining['copied'] {
   try {
     return existsSync(path) ? { [OTHER_SITE_FILE]: readFileSync(path, 'utf8') } : {}
   } catch (error) {
-    throw new CtlError(`Nothing was changed: ${errorText(error)}`)
+    return failUnchanged(error)
   }
 }
 
@@ -143,9 +139,7 @@ function certificateFor(
   { ca, days }: { readonly ca: string | null; readonly days: number },
 ): Promise<HostCertificate> {
   const directory = trustedDirectory(ca, authorities, name)
-  return hostCertificate(directory, host, clock.wallMs(), days, authorities).catch((error: unknown) => {
-    throw new CtlError(`Nothing was changed: ${errorText(error)}`)
-  })
+  return hostCertificate(directory, host, clock.wallMs(), days, authorities).catch(failUnchanged)
 }
 
 function listeningAt(file: JsonObject, { address }: Host): JsonObject {

@@ -4,7 +4,7 @@ import { awaitsConversion } from '../../config/replication-choice.ts'
 import { conversionText } from '../../diagnostics/conversion.ts'
 import { DESTINATIONS, type MigrationFacts, nextStep } from '../../diagnostics/migration.ts'
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, integer, optional, withDefault } from '../cli/options.ts'
+import { choice, FORCE_OPTION, flag, GROUP_OPTION, optional, withDefault } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { SetupError } from '../errors.ts'
 import { latentFaultsText } from '../migration/latent-faults.ts'
@@ -18,10 +18,10 @@ export default defineCommand({
     "Show the next step of a migration from Patroni to Matriarch or back: each member's agent, their differences, and blocking issues. Changes nothing without --step.",
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     to: withDefault(choice('--to', DESTINATIONS, 'The agent to migrate to'), 'matriarch'),
     step: flag('--step', 'Take the step: pause, wait until you have exchanged the agent, resume'),
-    force: flag('--force', 'Ask no questions'),
+    force: FORCE_OPTION,
   },
   async run(session, args, { group: given, to, step, force }) {
     const { terminal } = session

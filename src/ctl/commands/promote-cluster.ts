@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { flag, optional } from '../cli/options.ts'
+import { FORCE_OPTION, flag, optional } from '../cli/options.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { UsageError } from '../errors.ts'
 import { changeClusterRole } from '../failover/cluster-role.ts'
@@ -15,7 +15,7 @@ export default defineCommand({
       '--production',
       'Promote even if the other site takes writes; that site closes when it learns of this',
     ),
-    force: flag('--force', 'Ask no questions'),
+    force: FORCE_OPTION,
   },
   async run(session, args, { drill, production, force }) {
     if (drill && production) throw new UsageError('--drill and --production exclude each other.')

@@ -1,11 +1,11 @@
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, integer, optional, optionLabel, text, withDefault } from '../cli/options.ts'
+import { choice, flag, GROUP_OPTION, optional, optionLabel, text, withDefault } from '../cli/options.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
-import { allTargets, type Snapshot, type Target } from '../dcs/snapshot.ts'
+import { type Target } from '../dcs/snapshot.ts'
 import { CtlError, messageOf, UsageError } from '../errors.ts'
-import { membersOfRole, ROLE_FILTERS, type RoleFilter } from '../members/roles.ts'
+import { membersByRoleOrName, ROLE_FILTERS, type RoleFilter } from '../members/roles.ts'
 import type { Session } from '../session.ts'
 import type { Keywords, SqlAnswer, SqlRows, SqlSession } from '../sql/client.ts'
 import { jsonValue, printValue } from '../sql/values.ts'
@@ -21,7 +21,7 @@ export default defineCommand({
   description: 'Run SQL on a member of the cluster.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     format: withDefault(text('--format', 'How to print the rows: tsv, pretty, json, yaml or yml'), 'tsv'),
     file: FILE,
     password: flag('--password', 'Ask for the password before connecting'),
@@ -48,11 +48,10 @@ export default defineCommand({
     const cluster = clusterName(session, args.cluster)
     const render = async (): Promise<string> => {
       const snapshot = await readSnapshot(session, cluster, options.group)
-      const answer = await ask(session, candidatesOf(snapshot, role, member), { role, member, sql, login })
-      // The kind `row` is a failure (see `Answer`). It is printed like a result, but the command counts as failed.
-      if (answer.kind === 'row') session.recordFailure()
+      const answer = await ask(session, membersByRoleOrName(snapshot, role, member), { role, member, sql, login })
+      if (answer.kind === 'failure') session.recordFailure()
       // The JSON and YAML output has no place for the error message, so the message is logged.
-      if (answer.kind === 'row' && !['tsv', 'pretty'].includes(options.format))
+      if (answer.kind === 'failure' && !['tsv', 'pretty'].includes(options.format))
         session.log.warning(answer.fields.at(-1) ?? '')
       return formatAnswer(answer, options.format, options.delimiter)
     }
@@ -73,12 +72,6 @@ async function readSql(session: Session, path: string): Promise<string> {
   }
 }
 
-function candidatesOf(snapshot: Snapshot, role: RoleFilter | null, member: string | null): Target[] {
-  return member === null
-    ? membersOfRole(snapshot, role ?? 'leader')
-    : allTargets(snapshot).filter(({ name }) => name === member)
-}
-
 interface QueryRequest {
   readonly role: RoleFilter | null
   readonly member: string | null
@@ -86,12 +79,15 @@ interface QueryRequest {
   readonly login: Keywords
 }
 
-/** The result's rows, or a failure. A failure is printed as a single `row` with a time and a message, and without column names. */
-type Answer = SqlRows | { readonly kind: 'row'; readonly fields: readonly string[] }
+/** The result's rows, or a failure. A failure is printed as a single row with a time and a message, and without column names. */
+type Answer = SqlRows | { readonly kind: 'failure'; readonly fields: readonly string[] }
 
 /** Runs the SQL on the first candidate that is reachable and has the requested role. */
 async function ask(session: Session, candidates: readonly Target[], question: QueryRequest): Promise<Answer> {
-  const row = (message: string): Answer => ({ kind: 'row', fields: [printSeconds(session.clock.wallMs()), message] })
+  const row = (message: string): Answer => ({
+    kind: 'failure',
+    fields: [printSeconds(session.clock.wallMs()), message],
+  })
   let failure: string | null = null
   for (const candidate of candidates) {
     const { host, port } = memberAddress(candidate.member)
@@ -136,33 +132,14 @@ function noConnectionText({ role, member }: QueryRequest): string {
 }
 
 async function formatAnswer(answer: Answer, format: string, delimiter: string): Promise<string> {
-  switch (format) {
-    case 'pretty':
-      return answer.kind === 'row'
-        ? prettyTable(['Field 1', 'Field 2'].map(left), [answer.fields])
-        : prettyTable(
-            answer.columns.map(({ name }) => left(name)),
-            texts(answer),
-          )
-    case 'tsv':
-      return answer.kind === 'row'
-        ? `${answer.fields.join(delimiter)}\n`
-        : printTsv(
-            answer.columns.map(({ name }) => name),
-            texts(answer),
-            delimiter,
-          )
-    case 'json':
-    case 'yaml':
-    case 'yml':
-      return printRecords(format, answer.kind === 'row' ? [{}] : records(answer))
-    default:
-      return ''
-  }
-}
-
-function left(header: string): { readonly header: string; readonly align: 'left' } {
-  return { header, align: 'left' }
+  const hasFailed = answer.kind === 'failure'
+  if (format === 'json' || format === 'yaml' || format === 'yml')
+    return printRecords(format, hasFailed ? [{}] : records(answer))
+  const headers = hasFailed ? ['Field 1', 'Field 2'] : answer.columns.map(({ name }) => name)
+  const rows = hasFailed ? [answer.fields] : texts(answer)
+  if (format === 'pretty') return prettyTable(headers, rows)
+  if (format !== 'tsv') return ''
+  return hasFailed ? `${answer.fields.join(delimiter)}\n` : printTsv(headers, rows, delimiter)
 }
 
 function texts({ columns, rows }: SqlRows): string[][] {

@@ -1,4 +1,4 @@
-import { prettyTable } from '../../terminal/pretty.ts'
+import { prettyTable, rightAligned } from '../../terminal/pretty.ts'
 import { defineCommand } from '../cli/command.ts'
 import { optional, word } from '../cli/options.ts'
 import { changeRaftGroup, raftStatus } from '../dcs/raft-changes.ts'
@@ -29,12 +29,7 @@ export default defineCommand({
 })
 
 function showStatus({ terminal }: Session, status: RaftStatus): void {
-  const columns = [
-    { header: 'Member', align: 'left' },
-    { header: 'Role', align: 'left' },
-    { header: 'State', align: 'left' },
-    { header: 'Log', align: 'right' },
-  ] as const
+  const columns = ['Member', 'Role', 'State', rightAligned('Log')]
   const own = (address: string): number | null => (address === status.self ? status.committed : null)
   const rows = status.members.map(({ address, isVoter, isLeader, isThere, match }) => [
     address,

@@ -2,6 +2,7 @@ import { BACKUP_TOOLS } from '../../cluster/settings/backup-plan.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import { TIMELINE_OPTION } from '../backups/restoring.ts'
 import {
+  checkToolOptions,
   REPOSITORY_OPTION,
   readStorage,
   STORAGE_OPTIONS,
@@ -43,9 +44,7 @@ export default defineCommand({
       throw new UsageError(
         '--at, --lsn, --restore-point, --timeline, --outside-window, --tool, --stanza and --repository need --from-backup.',
       )
-    if (origin.tool === 'wal-g' && origin.stanza !== null)
-      throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
-    if (tool === 'wal-g' && repository !== null) throw new UsageError('--repository is for pgBackRest.')
+    checkToolOptions({ tool, stanza, repository })
     if (member === null)
       throw new SetupError("Run this command on a member's host, with its agent's configuration file")
     if (fromBackup) requireSecrets(session.config.partial?.unread, /^postgresql\./)

@@ -1,7 +1,7 @@
 import { lastSlotCopiesText } from '../../cluster/last-slots.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, required, variadic, withDefault } from '../cli/options.ts'
+import { flag, GROUP_OPTION, integer, required, variadic, withDefault } from '../cli/options.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import { newCopyLoss } from '../failover/lost-commits.ts'
@@ -36,7 +36,7 @@ export default defineCommand({
   description: 'Reinitialize replicas from a new base backup.',
   arguments: { cluster: required('CLUSTER_NAME'), members: variadic('MEMBER_NAMES') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     force: flag(
       '--force',
       'Ask no questions: also cancel a running action, and give up the last copy of a logical slot',

@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, integer, required, variadic, withDefault } from '../cli/options.ts'
+import { choice, FORCE_OPTION, GROUP_OPTION, required, variadic, withDefault } from '../cli/options.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import { loopWaitSeconds } from '../dcs/snapshot.ts'
 import { callMember, hasStatus, reportFailure } from '../members/calls.ts'
@@ -11,9 +11,9 @@ export default defineCommand({
   description: 'Make members read their configuration again.',
   arguments: { cluster: required('CLUSTER_NAME'), members: variadic('MEMBER_NAMES') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     role: withDefault(choice('--role, -r', ROLE_FILTERS, 'Leave out the members in other roles'), 'any'),
-    force: flag('--force', 'Ask no questions'),
+    force: FORCE_OPTION,
   },
   async run(session, args, { group, role, force }) {
     const { terminal } = session

@@ -1,6 +1,6 @@
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { defineCommand } from '../cli/command.ts'
-import { choice, integer, required, withDefault } from '../cli/options.ts'
+import { choice, GROUP_OPTION, required, withDefault } from '../cli/options.ts'
 import { askStore, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import { clusterRemovalLoss } from '../failover/lost-commits.ts'
@@ -13,7 +13,7 @@ export default defineCommand({
   description: 'Remove everything about a cluster from the DCS. Running members write their part again.',
   arguments: { cluster: required('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     format: withDefault(choice('-f, --format', FORMATS, 'Output format'), 'pretty'),
   },
   async run(session, { cluster }, { group, format }) {

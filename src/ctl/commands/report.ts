@@ -1,7 +1,7 @@
 import { errorText } from '../../cluster/text/error-text.ts'
 import { writeBundle } from '../../report/bundle.ts'
 import { defineCommand } from '../cli/command.ts'
-import { integer, optional, text } from '../cli/options.ts'
+import { GROUP_OPTION, optional, text } from '../cli/options.ts'
 import { clusterName, groupOrConfigured } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import { collect, REPORT_MS } from '../report/collect.ts'
@@ -13,7 +13,7 @@ export default defineCommand({
     "Write a support bundle without secrets: status, why, doctor, versions, settings, and the last week of the members' journals. It names what it could not read, and changes nothing in the cluster.",
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     output: text('-o, --output', 'The .tar.gz file to create; default: CLUSTER-report-TIME.tar.gz', 'FILE'),
   },
   async run(session, args, { group, output }) {

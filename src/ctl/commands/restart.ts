@@ -3,7 +3,7 @@ import { printTimestamp, type Timestamp } from '../../cluster/text/timestamp.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 import { parseVersionLimit } from '../../cluster/text/version-limit.ts'
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, integer, optional, text, variadic, withDefault } from '../cli/options.ts'
+import { choice, FORCE_OPTION, flag, GROUP_OPTION, optional, text, variadic, withDefault } from '../cli/options.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { loopWaitSeconds, type Snapshot, type Target } from '../dcs/snapshot.ts'
 import { CtlError, UsageError } from '../errors.ts'
@@ -25,7 +25,7 @@ export default defineCommand({
   description: 'Restart the PostgreSQL servers of members.',
   arguments: { cluster: optional('CLUSTER_NAME'), members: variadic('MEMBER_NAMES') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     role: withDefault(choice('--role, -r', ROLE_FILTERS, 'Leave out the members in other roles'), 'any'),
     any: flag('--any', 'Pick one of the selected members at random'),
     scheduled: text('--scheduled', 'Restart later, at a time such as 2030-05-01T02:00+00:00'),
@@ -40,7 +40,7 @@ export default defineCommand({
       'How long the start may take before a leader fails over; replaces primary_start_timeout',
     ),
     wait: flag('--wait', 'Wait until the members are in service again'),
-    force: flag('--force', 'Ask no questions'),
+    force: FORCE_OPTION,
   },
   async run(session, args, options) {
     const { clock } = session

@@ -6,7 +6,7 @@
 
 import { rm } from 'node:fs/promises'
 import { carryHistory } from '../../backup/carry-history.ts'
-import { copyPlaceObstacle, makeCopy, removeCopy } from '../../backup/make-copy.ts'
+import { copyPlaceObstacle, removeCopy } from '../../backup/make-copy.ts'
 import { removeUnfinished } from '../../backup/rebuild-member.ts'
 import {
   isRunning,
@@ -34,6 +34,7 @@ import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
   planRestore,
   type RestorePlan,
+  restoreCopy,
   shortfallText,
   skipUsedTimelines,
   sourceText,
@@ -62,7 +63,6 @@ import {
 import { setPasswords, withPrivateServerSettings } from '../recovery/passwords.ts'
 import { awaitReplicas, copyOlderReplicas } from '../recovery/replicas.ts'
 import type { LocalMember, Session } from '../session.ts'
-import { ProgressDisplay } from '../term/progress-display.ts'
 import { confirmName } from '../term/prompts.ts'
 
 const START_LIMIT_MS = 600_000
@@ -154,7 +154,6 @@ async function continueInterrupted(
     marker.target === targetOptions && marker.hasPaused && (owner === name || (owner === null && group.settings.paused))
   if (isResumable) {
     if (!member) throw new CtlError(`Start the agent of ${name}, and run this command again`)
-    // `target` is the member to which REST calls go, not the recovery target.
     const target = { name, group, member }
     session.terminal.write('An earlier run was interrupted, and this one takes it up\n')
     // Signal 0 only tests whether the postmaster runs. A paused agent does not start it unasked.
@@ -239,17 +238,14 @@ async function restoreBeside(
   place: CopyServer,
   origin: RestorePlan,
 ): Promise<void> {
-  const { terminal, clock, signal } = session
+  const { terminal } = session
   terminal.write(`Restoring beside ${localMember.dataDir}, ${sourceText(origin)}. Clients go on\n`)
-  const display = new ProgressDisplay(session)
   // The restored data get the leader's history file of the backup's timeline, which pg_rewind will need, and skip the timeline IDs that are in use.
   const beforeStart = async (): Promise<void> => {
     if (origin.backup.timeline !== null) await carryHistory(origin.backup.timeline, localMember.dataDir, place.dataDir)
     await skipUsedTimelines(origin, place.dataDir)
   }
-  const request = { ...origin, place, member: localMember, beforeStart, onProgress: display.report }
-  const made = await display.during(() => makeCopy(request, clock, signal))
-  if (made.kind === 'failed') throw new CtlError(`Nothing was changed: ${made.reason}`)
+  const made = await restoreCopy(session, { ...origin, place, member: localMember, beforeStart })
   if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
   await setPasswords(session, localMember, place)
   if (!(await stopCopy(place, 'fast')))
@@ -277,12 +273,8 @@ async function resumeAndAwaitReplicas(
   await applyStrictModeChoice(session, cluster, { group: target.group.number, suspends })
   const began = session.clock.now()
   const areBack = await awaitReplicas(session, await readOwnGroup(session, cluster), copied)
-  const canCommit = await awaitRestoredCommits(
-    session,
-    cluster,
-    target.group.number,
-    elapsedMs(began, session.clock.now()),
-  )
+  const waitedMs = elapsedMs(began, session.clock.now())
+  const canCommit = await awaitRestoredCommits(session, cluster, target.group.number, waitedMs)
   // While the marker stays, a repeated command continues this restore instead of beginning another.
   if (areBack && canCommit) await removeRestoreMarker(own.dataDir)
   const rest = canCommit ? 'not every replica follows yet' : 'commits wait for a synchronous standby'

@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional } from '../cli/options.ts'
+import { flag, GROUP_OPTION, optional } from '../cli/options.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { setPause } from '../failover/pause.ts'
 
@@ -8,7 +8,7 @@ export default defineCommand({
   description: 'Resume automatic failover.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     wait: flag('--wait', 'Return only when every member has seen that the pause is over'),
     force: flag('--force', 'Resume although the leader does not answer'),
   },

@@ -7,6 +7,7 @@ import { Aborted, CtlError, messageOf, UsageError } from '../errors.ts'
 import { resultWithin } from '../poll.ts'
 import { provideLogin } from '../router-login/provide.ts'
 import type { Session } from '../session.ts'
+import { keywordsOf } from '../sql/ask.ts'
 import { leaderServer } from '../upgrade/leader-server.ts'
 
 const LIMIT_MS = 30_000
@@ -30,17 +31,10 @@ export default defineCommand({
     const group = await readGroup(session, cluster)
     if (group.settings.standbyCluster)
       throw new CtlError(`Nothing was changed: ${cluster} is a standby cluster. Run this on its primary cluster`)
-    const { host, port, user, password, security } = leaderServer(session, cluster, group).login
-    const connected = await session.sql.connect({
-      ...security,
-      host,
-      port,
-      user,
-      dbname: database,
-      application_name: 'matriarchctl',
-      options: sessionOptions({ major: 0, isSuperuser: true }),
-      ...(password === null ? {} : { password }),
-    })
+    const { login } = leaderServer(session, cluster, group)
+    const { host, port } = login
+    const options = sessionOptions({ major: 0, isSuperuser: true })
+    const connected = await session.sql.connect({ ...keywordsOf(login, database), options })
     if (connected.kind === 'failed') throw new CtlError(`${host}:${port}, database ${database}: ${connected.message}`)
     const provided = await resultWithin(session, LIMIT_MS, () => provideLogin(connected.session, given)).finally(() =>
       connected.session.close(),

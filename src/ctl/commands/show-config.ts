@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { integer, optional } from '../cli/options.ts'
+import { GROUP_OPTION, optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { yamlText } from '../table/format.ts'
 
@@ -7,7 +7,7 @@ import { yamlText } from '../table/format.ts'
 export default defineCommand({
   description: 'Show the dynamic configuration of a cluster in the DCS.',
   arguments: { cluster: optional('CLUSTER_NAME') },
-  options: { group: integer('--group', 'Citus group') },
+  options: { group: GROUP_OPTION },
   async run(session, args, options) {
     const group = groupOrConfigured(session, options.group)
     const { groups } = await readSnapshot(session, clusterName(session, args.cluster), group)

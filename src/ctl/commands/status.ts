@@ -11,7 +11,7 @@ import type { ClusterState } from '../../diagnostics/status/state.ts'
 import { isAsIntended } from '../../diagnostics/status/verdict-codes.ts'
 import { noDcsAccessField, noDcsAccessNotice } from '../application-host/unseen.ts'
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional } from '../cli/options.ts'
+import { GROUP_OPTION, JSON_OPTION, optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured } from '../dcs/reading.ts'
 import { type RaftTrouble, raftTrouble } from '../dcs/without-store.ts'
 import type { Session } from '../session.ts'
@@ -31,8 +31,8 @@ export default defineCommand({
     'Show whether clients can write, open problems, failover candidates and the last incident. Works during a DCS outage. Exit code: 0 healthy, 1 writable with problems, 2 not writable, 3 unknown.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
-    json: flag('--json', 'Print a JSON document'),
+    group: GROUP_OPTION,
+    json: JSON_OPTION,
     ...WATCH_OPTIONS,
   },
   async run(session, args, options) {

@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional, text, withDefault } from '../cli/options.ts'
+import { FORCE_OPTION, flag, integer, optional, text, withDefault } from '../cli/options.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { swapClusters } from '../swap/run.ts'
@@ -23,7 +23,7 @@ export default defineCommand({
     ),
     check: flag('--check', 'Only check, and name the next step'),
     rollback: flag('--rollback', 'Make CLUSTER_NAME the primary cluster again, at whatever step the swap is'),
-    force: flag('--force', 'Ask no questions'),
+    force: FORCE_OPTION,
   },
   async run(session, args, { to, toConfig, host, port, maxLag, timeout, check, rollback, force }) {
     if (!to && !toConfig) throw new UsageError('Name the standby cluster with --to, --to-config or both.')
@@ -36,7 +36,6 @@ export default defineCommand({
     const from = { session, scope: clusterName(session, args.cluster) }
     const standby = { session: other, scope: clusterName(other, to) }
     if (other === session && standby.scope === from.scope) throw new CtlError(`--to ${to} names the cluster itself`)
-    // `wanted` is the cluster that is to be the primary cluster in the end.
     await swapClusters(rollback ? { wanted: from, other: standby } : { wanted: standby, other: from }, {
       address: host ? { host, port: port ?? 5432 } : null,
       lagMs: maxLag * 1000,

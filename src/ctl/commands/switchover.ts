@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional, text } from '../cli/options.ts'
+import { FORCE_OPTION, flag, GROUP_OPTION, optional, text } from '../cli/options.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { manualFailover } from '../failover/manual-failover.ts'
 
@@ -8,7 +8,7 @@ export default defineCommand({
   description: 'Hand the leadership over to a replica, now or at a time.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
+    group: GROUP_OPTION,
     leader: text('--leader, --primary', 'Switch over only if this member is the leader'),
     candidate: text('--candidate', 'The replica that is to lead next'),
     site: text('--site', 'The site of the next leader, in place of a candidate'),
@@ -20,7 +20,7 @@ export default defineCommand({
       'Switch over even if the candidate lacks a library or has other collation versions',
     ),
     wait: flag('--wait', 'Wait until every member follows the new leader'),
-    force: flag('--force', 'Ask no questions'),
+    force: FORCE_OPTION,
   },
   async run(session, args, options) {
     await manualFailover(session, { action: 'switchover', cluster: clusterName(session, args.cluster), ...options })

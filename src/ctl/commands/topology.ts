@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/command.ts'
-import { integer, variadic } from '../cli/options.ts'
+import { GROUP_OPTION, variadic } from '../cli/options.ts'
 import { clusterName, readSnapshotOrMembers } from '../dcs/reading.ts'
 import { silentMembers } from '../members/silent-members.ts'
 import { memberTable } from '../table/member-table.ts'
@@ -9,7 +9,7 @@ import { WATCH_OPTIONS, watched } from '../term/watch.ts'
 export default defineCommand({
   description: 'Show the members of one cluster or several as a tree: who replicates from whom.',
   arguments: { clusters: variadic('CLUSTER_NAMES') },
-  options: { group: integer('--group', 'Citus group'), ...WATCH_OPTIONS },
+  options: { group: GROUP_OPTION, ...WATCH_OPTIONS },
   async run(session, args, options) {
     const names = args.clusters.length > 0 ? args.clusters : [clusterName(session, null)]
     const render = async (): Promise<string> => {

@@ -4,7 +4,6 @@
  */
 import { isAbsolute, resolve } from 'node:path'
 import { lockOwner } from '../../cluster/keys/view.ts'
-import { databasesWithoutSubscription } from '../../upgrade/following/following.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, float, integer, optional, text, withDefault, word } from '../cli/options.ts'
 import { clusterName, readGroup, readOwnGroup } from '../dcs/reading.ts'
@@ -20,7 +19,7 @@ import { leaderServer } from '../upgrade/leader-server.ts'
 import { copyCluster, writeMemberFile } from '../upgrade/new-member.ts'
 import { prepare } from '../upgrade/prepare.ts'
 import { rehearse } from '../upgrade/rehearse.ts'
-import { readUpgradeRecordOf, withSides } from '../upgrade/sides.ts'
+import { isSubscribed, readUpgradeRecordOf, withSides } from '../upgrade/sides.ts'
 import { agentRoles, oneSideText, statusText, upgradeStatus } from '../upgrade/status.ts'
 import { verify } from '../upgrade/verify.ts'
 import { warnOfSetup } from '../upgrade/warnings.ts'
@@ -99,8 +98,7 @@ export default defineCommand({
       case 'rehearse':
         return check(session, cluster, { ...options, to: major(options.to), isRehearsal: action === 'rehearse' })
       case 'prepare':
-        await prepare(session, cluster, { binDir: options.binDir, to: major(options.to) })
-        return
+        return prepare(session, cluster, { binDir: options.binDir, to: major(options.to) })
       case 'member':
         return writeMemberFile(session, cluster, {
           ...options,
@@ -162,17 +160,14 @@ async function check(session: Session, cluster: string, { isRehearsal, ...option
     ? path(options.into, 'rehearse needs --into PATH, a scratch directory with space for all data')
     : null
   const group = await readOwnGroup(session, cluster)
-  const server = leaderServer(session, cluster, group)
-  try {
+  await leaderServer(session, cluster, group).closeAfter(async (server) => {
     const found = await checkUpgrade(session, server, group, options)
     const refusals = options.inPlace ? refusalsInPlace(session, group, options.keep) : []
     const checked = { ...found, findings: [...refusals, ...found.findings] }
     session.terminal.write(checkText(cluster, checked))
     if (hasBlockingFinding(checked)) session.exitWith(REFUSED)
     if (into !== null) await rehearse(session, server, { ...options, group, checked, into })
-  } finally {
-    server.close()
-  }
+  })
 }
 
 async function status(session: Session, cluster: string): Promise<void> {
@@ -182,7 +177,7 @@ async function status(session: Session, cluster: string): Promise<void> {
   const { view } = await readGroup(session, record.peer)
   if (record.isFinished || lockOwner(view) === null) return session.terminal.write(oneSideText(cluster, record, view))
   await withSides(session, cluster, record, async (sides) => {
-    if ((await databasesWithoutSubscription(sides.new.server, record.slots)).length > 0)
+    if (!(await isSubscribed(sides.new, record)))
       return session.terminal.write(
         `Clients are on ${cluster}\n  ${record.peer} does not follow yet: run upgrade prepare again\n`,
       )

@@ -4,7 +4,7 @@ import { parseJson } from '../../cluster/text/json.ts'
 import { printServerVersion } from '../../cluster/text/quantities.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { defineCommand } from '../cli/command.ts'
-import { integer, optional, variadic } from '../cli/options.ts'
+import { GROUP_OPTION, optional, variadic } from '../cli/options.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import { allTargets } from '../dcs/snapshot.ts'
 import { callMember } from '../members/calls.ts'
@@ -14,7 +14,7 @@ import type { MemberAnswer } from '../session.ts'
 export default defineCommand({
   description: 'Show the version of this tool, and with a cluster the versions of its members.',
   arguments: { cluster: optional('CLUSTER_NAME'), members: variadic('MEMBER_NAMES') },
-  options: { group: integer('--group', 'Citus group') },
+  options: { group: GROUP_OPTION },
   async run(session, args, { group }) {
     const { terminal } = session
     terminal.write(`${session.program} version ${session.version}\n`)

@@ -13,7 +13,7 @@ import {
 import type { Incident } from '../../diagnostics/incidents/story.ts'
 import { noDcsAccessField, noDcsAccessNotice } from '../application-host/unseen.ts'
 import { defineCommand } from '../cli/command.ts'
-import { flag, integer, optional, text } from '../cli/options.ts'
+import { GROUP_OPTION, JSON_OPTION, optional, text } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshotOrMembers } from '../dcs/reading.ts'
 import { allTargets, type Snapshot } from '../dcs/snapshot.ts'
 import { DcsUnreachableError } from '../dcs/without-store.ts'
@@ -36,8 +36,8 @@ export default defineCommand({
     'Explain the last failover, switchover, demotion, refusal or restart: the observations, the deciding rule, the other candidates and the duration.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
-    group: integer('--group', 'Citus group'),
-    json: flag('--json', 'Print a JSON document'),
+    group: GROUP_OPTION,
+    json: JSON_OPTION,
     since: text('--since', 'Show all incidents since then: a time with its zone, or 30m, 2h, 7d ago'),
   },
   async run(session, args, { group, json, since }) {

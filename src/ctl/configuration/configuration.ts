@@ -80,7 +80,7 @@ export async function loadConfiguration(request: ConfigurationRequest): Promise<
   const foundFile = isSourceGiven ? null : await findAgentFile(files, request.program)
   const path = configFile ?? foundFile ?? toolFile
   if (path !== toolFile && !(await isReadable(path, files))) throw notReadable(path)
-  // `needsSecret` is false, so that an unreadable password file does not fail the loading.
+  // An unreadable password file must not fail the loading.
   const loaded = await loadLocal({ path, environment, files, needsSecret: () => false })
   if (loaded.kind === 'broken') {
     const [problem] = loaded.problems

@@ -43,7 +43,7 @@ export function openRaftGroup(
     ask: async (address, request, budget) => (await open()).askAt(address, request, budget),
     async change(action, address, budget): Promise<RaftAnswer> {
       const group = await open()
-      // `hops: 1` lets the member that gets the request forward it to the leader. `again` is a reason to retry later.
+      // `hops: 1` lets the member that gets the request forward it to the leader.
       const { again, failed } = bodyOf(await group.ask({ do: action, address, hops: 1 }, budget))
       if (typeof again === 'string') return { kind: 'not now', reason: again }
       return typeof failed === 'string' ? { kind: 'refused', reason: failed } : { kind: 'under way' }

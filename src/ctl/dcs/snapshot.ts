@@ -54,7 +54,11 @@ function isPauseRemembered({ config, members }: ClusterView): boolean {
 
 /** Every member, groups in order, by name within a group. */
 export function allTargets(snapshot: Snapshot): Target[] {
-  return snapshot.groups.flatMap((group) => group.view.members.map((member) => ({ name: member.name, group, member })))
+  return snapshot.groups.flatMap(targetsOf)
+}
+
+export function targetsOf(group: Group): Target[] {
+  return group.view.members.map((member) => ({ name: member.name, group, member }))
 }
 
 /** Members other than the lock's owner that may be promoted, sorted (spec ctl.md 8.13). */

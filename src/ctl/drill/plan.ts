@@ -7,7 +7,17 @@ import { EXIT, exitCode } from '../../diagnostics/status/exit-code.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
 import { parseConninfo } from '../../postgres/connection/conninfo.ts'
 import type { Given } from '../cli/command.ts'
-import { flag, float, integer, type Option, text, withDefault } from '../cli/options.ts'
+import {
+  FORCE_OPTION,
+  flag,
+  float,
+  GROUP_OPTION,
+  integer,
+  JSON_OPTION,
+  type Option,
+  text,
+  withDefault,
+} from '../cli/options.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
@@ -30,7 +40,7 @@ function notNegative(option: Option<number | null>, metavar: string, factor = 1)
 const duration = (name: string, help: string): Option<number | null> => notNegative(float(name, help), 'SECONDS', 1000)
 
 export const DRILL_OPTIONS = {
-  group: integer('--group', 'Citus group'),
+  group: GROUP_OPTION,
   switchover: flag(
     '--switchover',
     "Make a switchover as the fault; with the router's file, wait for one from a member",
@@ -59,10 +69,10 @@ export const DRILL_OPTIONS = {
   ),
   maxRecoveryMs: duration('--max-recovery', 'Fail if a member is back later than this after the fault'),
   timeoutMs: withDefault(duration('--timeout', 'Stop waiting for the cluster after this time; default: 600'), 600_000),
-  json: flag('--json', 'Print a JSON document'),
+  json: JSON_OPTION,
   html: text('--html', 'Also write the report to this file, as one page with a time line', 'FILENAME'),
   allowUnhealthy: flag('--allow-unhealthy', 'Begin even if the cluster has problems'),
-  force: flag('--force', 'Ask no questions'),
+  force: FORCE_OPTION,
 } as const
 
 export type DrillOptions = Given<typeof DRILL_OPTIONS>

@@ -11,7 +11,7 @@ export type Outcome =
   /** The commit was sent, and may or may not have happened. */
   | { readonly kind: 'unknown'; readonly seq: number; readonly error: string; readonly isAnswer: boolean }
   /** Nothing was written. `isAnswer` is false if the other host may not have been reached. */
-  | { readonly kind: 'failed'; readonly error: string; readonly isAnswer: boolean }
+  | { readonly kind: 'failed'; readonly error: string; readonly isAnswer: boolean; readonly lacksTable?: true }
   /** A standby answered with the newest row that it has replayed. */
   | { readonly kind: 'standby'; readonly newest: { readonly server: string; readonly sentAt: number } | null }
   /** A primary answered, but no commit was sent, because it is read-only or too many earlier commits of the drill are still unanswered. */

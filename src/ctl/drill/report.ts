@@ -88,8 +88,7 @@ function verdictOf({ limits, ending, mishaps }: Circumstances, findings: Finding
       `No commit succeeded for ${seconds(longest(conclusive))}, and --max-outage allows ${seconds(limits.outageMs)}.`,
     )
   if (cutOff.length > 0) uncertainties.push("The drill's own host may have been cut off.")
-  // `allMembersMs` is the time from the fault until every member followed the final primary. If the cluster never healed, the time counts until the
-  // last observation of any client (each has a `lane`), which is a lower bound.
+  // If the cluster never healed, the time counts until the last observation of any client, which is a lower bound.
   const lastSeenMs = Math.max(...findings.lanes.map(({ spans }) => spans.at(-1)?.toMs ?? 0))
   const recoveryMs = redundancy.allMembersMs ?? (faultAtMs === null ? 0 : lastSeenMs - faultAtMs)
   if (limits.recoveryMs !== null && recoveryMs > limits.recoveryMs && cutOff.length === 0)

@@ -30,7 +30,6 @@ export function verdictSentence(report: Report): string {
       : first && last && first !== last
         ? `${last} took over from ${first}, `
         : ''
-  // `wasDisturbed`: the clients noticed an outage, an error, a standby without recent rows or another primary.
   const pause = report.wasDisturbed
     ? `${applicationOutage ? "the application's " : ''}commits stopped for ${isOver ? '' : 'at least '}${seconds(ms)}`
     : 'the clients noticed no fault'

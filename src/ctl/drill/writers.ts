@@ -16,7 +16,10 @@ const MOST_WAITING = 4
 /** The pause after a server has answered that the drill's table does not exist. A delayed standby lacks it for long, and logs each such error. */
 const NO_TABLE_MS = 1000
 
+const UNDEFINED_TABLE = '42P01'
 const NO_ANSWER: Outcome = { kind: 'failed', error: `no answer within ${ANSWER_LIMIT_MS / 1000} s`, isAnswer: false }
+
+const LED_TO_STANDBY: Outcome = { kind: 'failed', error: 'the address led to a standby', isAnswer: true }
 
 export interface WritersPlan extends Link {
   readonly table: DrillTable
@@ -107,9 +110,7 @@ export class Writers {
       if (outcome === 'overdue') return outcome
       isPrimary = outcome === 'primary' || outcome.kind === 'acknowledged' || outcome.kind === 'warned'
       if (outcome === 'primary') continue
-      // 42P01 is the SQLSTATE `undefined_table`.
-      const lacksTable = outcome.kind === 'failed' && outcome.error.endsWith('(42P01)')
-      if (lacksTable) await clock.sleep(NO_TABLE_MS, signal)
+      if (outcome.kind === 'failed' && outcome.lacksTable) await clock.sleep(NO_TABLE_MS, signal)
       // The session ends after an error, or if the application's address has not led to a writable primary. A new connection through that address
       // may reach another server.
       else if (outcome.kind === 'failed' || outcome.kind === 'unknown' || (target === null && !isPrimary)) break
@@ -135,16 +136,8 @@ export class Writers {
       return readOnly === 'off' && Number(waiting) < MOST_WAITING
         ? 'primary'
         : this.#recordWithoutWrite(target, sentAt, { kind: 'waiting' })
-    if (target === null)
-      return this.#recordWithoutWrite(target, sentAt, {
-        kind: 'failed',
-        error: 'the address led to a standby',
-        isAnswer: true,
-      })
-    return this.#recordWithoutWrite(target, sentAt, {
-      kind: 'standby',
-      newest: server ? { server, sentAt: Number(rowSentAt) } : null,
-    })
+    const newest = server ? { server, sentAt: Number(rowSentAt) } : null
+    return this.#recordWithoutWrite(target, sentAt, target === null ? LED_TO_STANDBY : { kind: 'standby', newest })
   }
 
   /** Inserts the next row. If the answer is overdue, it is recorded whenever it arrives, and the session is then closed. */
@@ -203,5 +196,6 @@ function outcomeOf(seq: number, answer: SqlAnswer): Outcome {
 /** `isAnswer` means that the other host has certainly been reached: it has sent an error, or has refused the connection. */
 function failedOutcome({ sqlState, message }: SqlFailure): Extract<Outcome, { readonly kind: 'failed' }> {
   const error = sqlState === null ? message : `${message} (${sqlState})`
-  return { kind: 'failed', error, isAnswer: sqlState !== null || message.includes('ECONNREFUSED') }
+  const isAnswer = sqlState !== null || message.includes('ECONNREFUSED')
+  return { kind: 'failed', error, isAnswer, ...(sqlState === UNDEFINED_TABLE && { lacksTable: true }) }
 }

@@ -81,14 +81,10 @@ function withValue(
 
 /** Equality of documents; the order of keys does not matter. */
 export function isSameValue(one: Json | undefined, other: Json | undefined): boolean {
-  if (Array.isArray(one) && Array.isArray(other)) {
-    const [left, right] = [one as readonly Json[], other as readonly Json[]]
-    return left.length === right.length && left.every((item, i) => isSameValue(item, right[i]))
-  }
+  if (Array.isArray(one) && Array.isArray(other))
+    return one.length === other.length && one.every((item: Json, i) => isSameValue(item, other[i] as Json))
   if (!isObject(one) || !isObject(other)) return one === other
   const keys = Object.keys(one)
-  return (
-    keys.length === Object.keys(other).length &&
-    keys.every((key) => Object.hasOwn(other, key) && isSameValue(one[key], other[key]))
-  )
+  if (keys.length !== Object.keys(other).length) return false
+  return keys.every((key) => Object.hasOwn(other, key) && isSameValue(one[key], other[key]))
 }

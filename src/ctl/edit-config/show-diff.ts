@@ -6,10 +6,7 @@ import { coloured, unifiedDiff } from './diff-text.ts'
 export async function showDiff(session: Session, before: string, after: string): Promise<void> {
   const { terminal, tools } = session
   const lines = await unifiedDiff(before, after)
-  if (!terminal.isInteractive) {
-    terminal.write(`${lines.join('\n')}\n`)
-    return
-  }
+  if (!terminal.isInteractive) return terminal.write(`${lines.join('\n')}\n`)
   const { program, args } = findPager(session)
   await tools.page(program, args, `${lines.map(coloured).join('\n')}\n`)
 }

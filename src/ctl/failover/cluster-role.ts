@@ -4,7 +4,7 @@
 import { requiredSlots } from '../../cluster/keys/logical-slots.ts'
 import { isSystemIdentifier, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { isOwnSource, OWN_SOURCE_REFUSAL } from '../../cluster/own-source.ts'
-import { parsePartnerSite, serversOf } from '../../cluster/partner-site.ts'
+import { parsePartnerSite } from '../../cluster/partner-site.ts'
 import { backupReminder, promotionMark } from '../../cluster/site-backups.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
@@ -14,7 +14,7 @@ import { CtlError } from '../errors.ts'
 import { answerText, callMember, hasStatus } from '../members/calls.ts'
 import { sleep } from '../poll.ts'
 import { restoreCommandKeys } from '../rejoin/plan.ts'
-import { askPartnerServer } from '../rejoin/run.ts'
+import { askPartner } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
 import { requireYes } from '../term/prompts.ts'
@@ -85,7 +85,7 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
 async function refuseForeignSource(session: Session, { view }: Group, change: RoleChange): Promise<void> {
   const source = parsePartnerSite(change.standbyCluster)
   if (!source || !isSystemIdentifier(view.initialize)) return
-  const answers = await Promise.all(serversOf(source).map((server) => askPartnerServer(session, server)))
+  const answers = await askPartner(session, source)
   const other = answers.find(({ systemIdentifier }) => systemIdentifier)
   if (!other || answers.some(({ systemIdentifier }) => systemIdentifier === view.initialize)) return
   throw new CtlError(
@@ -141,10 +141,8 @@ async function awaitNewRole(
     // A demotion stops the former primary, so it is complete only when that server runs again.
     const isFormerLeaderBack = action === 'promote' || former?.data.state === 'running'
     const at = printSeconds(clock.wallMs())
-    if (currentLeader?.data.role === target && currentLeader.data.state === 'running' && isFormerLeaderBack) {
-      terminal.write(`${at} cluster is successfully ${action}d\n${await memberTable(snapshot)}`)
-      return
-    }
+    if (currentLeader?.data.role === target && currentLeader.data.state === 'running' && isFormerLeaderBack)
+      return terminal.write(`${at} cluster is successfully ${action}d\n${await memberTable(snapshot)}`)
     const unlocked = lockOwner(view) === null
     const moved = action === 'demote' && !unlocked && lockOwner(view) !== leader
     const formerState = moved && former?.data.state ? `, previous leader state: '${former.data.state}'` : ''

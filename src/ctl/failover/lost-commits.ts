@@ -73,7 +73,6 @@ export function newCopyLoss(view: ClusterView, member: Member): string | null {
   if (!leader || !hasData(member)) return null
   const { name, data } = member
   const [end, theirs] = [reportedWalEnd(member), reportedWalEnd(leader)]
-  // `sharedEnd` is the position up to which the member's WAL belongs to the cluster's history.
   const surplus = (end.lsn ?? 0) - (sharedEnd(view, end) ?? 0)
   const keep = 'To keep them, copy its data directory first'
   if (surplus > 0)
@@ -116,7 +115,6 @@ function missingCommitsText(view: ClusterView, member: Member): string | null {
   const last = lastLeaderOf(view)
   if (lockOwner(view) !== null || last === null || last === member.name || hasEveryCommit(view, member)) return null
   if (memberNamed(view, last)?.data.role === 'uninitialized') return null
-  // `provenLack` is the number of bytes by which the member's WAL ends before the last leader's published position, or 0 if nothing proves that.
   return `By the positions in the DCS, ${lackWords(last, member.name, provenLack(view, reportedWalEnd(member)))}`
 }
 

@@ -2,6 +2,7 @@
  * Runs `matriarchctl switchover` and `matriarchctl failover`. It completes the request from the options and from prompts, warns of its risks, and
  * sends it to the leader, or to the candidate if there is no leader. If that member cannot be reached, the request is written into the DCS.
  */
+import type { FailoverRequest } from '../../cluster/keys/failover-request.ts'
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { withOtherAccessRules } from '../../cluster/reports/rehearsal.ts'
@@ -58,10 +59,7 @@ interface FailoverOrder {
   /** The target site of a switchover without a candidate. */
   readonly site: string | null
   readonly at: Timestamp | null
-  readonly isGentle: boolean
-  readonly allowsSlotLoss: boolean
-  readonly allowsUnfit: boolean
-  readonly isOldPrimaryDown: boolean
+  readonly conditions: Pick<FailoverRequest, 'gentle' | 'allowSlotLoss' | 'allowUnfit' | 'oldPrimaryIsDown'>
 }
 
 /** Runs a manual switchover or failover (spec ctl.md 8.13). */
@@ -109,16 +107,14 @@ async function decideOrder(session: Session, group: Group, options: ManualOption
   const leader = lockOwner(group.view)
   if (action === 'switchover') await checkLeader(session, group, options)
   const named = await chooseCandidate(session, group, options)
-  // `fitCandidate` refuses an unfit candidate. If none was named and the cluster might choose an unfit one, it names a fit one.
   const candidate =
     action === 'switchover' && !options.allowUnfit
       ? await fitCandidate(session, group, named, options.site ?? null)
       : named
-  // `withOtherAccessRules` lists the members whose pg_hba.conf differs from the leader's. Without a named candidate, each of them gets a warning.
+  // Without a named candidate, each member with other rules gets a warning.
   for (const name of withOtherAccessRules(group.view).filter((one) => one === (candidate || one)))
     session.log.warning(`pg_hba.conf on ${name} differs from that on ${leader}, so clients may be locked out there`)
-  // A manual failover may give up the last leader's commits, or leave that leader running in failsafe mode. Each function returns a text or
-  // `null`.
+  // A manual failover may give up the last leader's commits, or leave that leader running in failsafe mode.
   const loss = action === 'failover' ? failoverLoss(group.view, candidate) : null
   if (loss !== null && !group.settings.standbyCluster) session.log.warning(loss)
   const risk = action === 'failover' ? secondPrimaryRisk(group, candidate ?? '') : null
@@ -129,17 +125,13 @@ async function decideOrder(session: Session, group: Group, options: ManualOption
   if (action === 'failover' && !force) await acceptAsynchronous(session, group, candidate ?? '')
   const at = action === 'switchover' ? await schedule(session, group, options) : null
   const site = candidate ? null : (options.site ?? null)
-  const order = {
-    action,
-    leader,
-    candidate,
-    site,
-    at,
-    isGentle: options.gentle === true,
-    allowsSlotLoss: options.allowSlotLoss === true,
-    allowsUnfit: options.allowUnfit === true,
-    isOldPrimaryDown: options.oldPrimaryIsDown === true,
+  const conditions: FailoverOrder['conditions'] = {
+    ...(options.gentle && { gentle: true }),
+    ...(options.allowSlotLoss && { allowSlotLoss: true }),
+    ...(options.allowUnfit && { allowUnfit: true }),
+    ...(options.oldPrimaryIsDown && { oldPrimaryIsDown: true }),
   }
+  const order = { action, leader, candidate, site, at, conditions }
   if (!force) await confirmOrder(session, order, options.cluster, siteChange(group, order))
   return order
 }
@@ -222,15 +214,16 @@ async function send(session: Session, group: Group, order: FailoverOrder): Promi
   if (name === null || !member) return { kind: 'not sent', reason: `member ${name} has no REST address` }
   // The time limit is longer than the member itself waits for the outcome, so that its answer "status unknown" can still arrive.
   const limitMs = 2 * Math.max(10, loopWaitSeconds(group)) * 1000 + 10_000
+  const { conditions } = order
   const body: JsonObject = {
     candidate: order.candidate,
     ...(order.action === 'switchover' ? { leader: order.leader } : {}),
     ...(order.site ? { site: order.site } : {}),
     ...(order.at ? { scheduled_at: printTimestamp(order.at) } : {}),
-    ...(order.isGentle ? { gentle: true } : {}),
-    ...(order.allowsSlotLoss ? { allow_slot_loss: true } : {}),
-    ...(order.allowsUnfit ? { allow_unfit: true } : {}),
-    ...(order.isOldPrimaryDown ? { old_primary_is_down: true } : {}),
+    ...(conditions.gentle && { gentle: true }),
+    ...(conditions.allowSlotLoss && { allow_slot_loss: true }),
+    ...(conditions.allowUnfit && { allow_unfit: true }),
+    ...(conditions.oldPrimaryIsDown && { old_primary_is_down: true }),
   }
   return callMember(session, { name, member }, { method: 'POST', endpoint: order.action, body, limitMs })
 }
@@ -276,7 +269,7 @@ async function requestThroughDcs(
   reason: string,
 ): Promise<void> {
   const { terminal, clock, log, stores } = session
-  const { action, leader, candidate, site, at, isGentle } = order
+  const { action, leader, candidate, site, at, conditions } = order
   const [{ number, view }] = snapshot.groups
   log.warning(reason)
   log.warning('Failing over to DCS')
@@ -286,10 +279,7 @@ async function requestThroughDcs(
     candidate: candidate === '' ? null : candidate,
     ...(site ? { site } : {}),
     scheduledAt: at ? printTimestamp(at) : null,
-    ...(isGentle ? { gentle: true as const } : {}),
-    ...(order.allowsSlotLoss ? { allowSlotLoss: true as const } : {}),
-    ...(order.allowsUnfit ? { allowUnfit: true as const } : {}),
-    ...(order.isOldPrimaryDown ? { oldPrimaryIsDown: true as const } : {}),
+    ...conditions,
   }
   const written = await tryStore(session, { cluster: snapshot.cluster, group: number }, (store, budget) =>
     store.writeFailover(request, view.failover?.version ?? null, budget),

@@ -1,7 +1,7 @@
 // Decides what `promote-cluster` records as `site_promotion`, and refuses a promotion that would give two primaries by accident.
 
 import { leaderMember } from '../../cluster/keys/view.ts'
-import { isKeptOpen, parsePartnerSite, type ServerAddress, serversOf } from '../../cluster/partner-site.ts'
+import { isKeptOpen, parsePartnerSite, type ServerAddress } from '../../cluster/partner-site.ts'
 import { nextPromotion, sitePromotion } from '../../cluster/site-promotion.ts'
 import { isObject, type JsonObject, parseJson, sectionOf } from '../../cluster/text/json.ts'
 import { SAVED_CONFIGURATION } from '../../upgrade/core/in-place/descent.ts'
@@ -10,7 +10,7 @@ import { CtlError } from '../errors.ts'
 import { callAt, documentOf } from '../members/calls.ts'
 import { lastingObstacle } from '../poll.ts'
 import { firstRow } from '../rejoin/question.ts'
-import { askPartnerServer } from '../rejoin/run.ts'
+import { askPartner } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
 
 export type Purpose = 'drill' | 'production'
@@ -38,7 +38,7 @@ export async function promotionRecord(
   const document = group.view.config?.document ?? {}
   const partner = parsePartnerSite(document['partner_site'])
   if (!partner && purpose === null) return null
-  const answers = await Promise.all((partner ? serversOf(partner) : []).map((one) => askPartnerServer(session, one)))
+  const answers = await askPartner(session, partner)
   const ofSite = answers.filter(({ systemIdentifier }) => systemIdentifier === group.view.initialize)
   const primary = ofSite.find(({ kind }) => kind === 'primary')
   const theirs = primary ? await savedConfiguration(session, primary) : {}

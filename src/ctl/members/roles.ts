@@ -1,5 +1,5 @@
-import { memberNamed } from '../../cluster/keys/view.ts'
 import type { Group, Snapshot, Target } from '../dcs/snapshot.ts'
+import { allTargets, targetsOf } from '../dcs/snapshot.ts'
 
 /** Values of `--role` (spec ctl.md 3). */
 export const ROLE_FILTERS = ['leader', 'primary', 'standby-leader', 'replica', 'standby', 'any'] as const
@@ -10,14 +10,18 @@ export function membersOfRole(snapshot: Snapshot, role: RoleFilter): Target[] {
   return snapshot.groups.flatMap((group) => inGroup(group, role))
 }
 
+/** The members for `--role` and `--member`. Without either, that is the leader. */
+export function membersByRoleOrName(snapshot: Snapshot, role: RoleFilter | null, member: string | null): Target[] {
+  return member === null
+    ? membersOfRole(snapshot, role ?? 'leader')
+    : allTargets(snapshot).filter(({ name }) => name === member)
+}
+
 function inGroup(group: Group, role: RoleFilter): Target[] {
-  const { members, leader } = group.view
-  const owner = leader?.name ?? null
-  const all = members.map((member): Target => ({ name: member.name, group, member }))
-  const lockOwnerUnless = (excluded: string | null): Target[] => {
-    const holder = memberNamed(group.view, owner)
-    return holder && holder.data.role !== excluded ? [{ name: holder.name, group, member: holder }] : []
-  }
+  const owner = group.view.leader?.name
+  const all = targetsOf(group)
+  const lockOwnerUnless = (excluded: string | null): Target[] =>
+    all.filter(({ name, member }) => name === owner && (excluded === null || member.data.role !== excluded))
   switch (role) {
     case 'any':
       return all
@@ -35,9 +39,7 @@ function inGroup(group: Group, role: RoleFilter): Target[] {
 
 /** Returns the members that have a REST address, the leader first (spec ctl.md 3). */
 export function leaderFirst(group: Group): Target[] {
-  const reachable = group.view.members
-    .filter(({ data }) => data.apiUrl !== null)
-    .map((member): Target => ({ name: member.name, group, member }))
+  const reachable = targetsOf(group).filter(({ member }) => member.data.apiUrl !== null)
   const isLeader = ({ name }: Target): boolean => name === group.view.leader?.name
   return [...reachable.filter(isLeader), ...reachable.filter((one) => !isLeader(one))]
 }

@@ -5,14 +5,13 @@
 import { type JsonObject } from '../../cluster/text/json.ts'
 import { type MigratingMember, migratingMembersOf } from '../../diagnostics/migration.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
+import { targetsOf } from '../dcs/snapshot.ts'
 import { callMember, documentOf } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 
 /** Asks the agent of each member for its status. The result includes the members that are already migrated, and those that do not answer. */
 export async function readMigrationStates(session: Session, group: Group): Promise<readonly MigratingMember[]> {
-  const answers = await Promise.all(
-    group.view.members.map((member) => ask(session, { name: member.name, group, member })),
-  )
+  const answers = await Promise.all(targetsOf(group).map((target) => ask(session, target)))
   return migratingMembersOf(group.view, group.settings, answers)
 }
 

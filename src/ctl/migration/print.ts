@@ -19,9 +19,7 @@ import type { Session } from '../session.ts'
 
 /** Prints each member's agent, the differences between the members, and their protection against split-brain. */
 export function membersText(cluster: string, members: readonly MigratingMember[]): string {
-  const columns = ['Member', 'Role', 'State', 'Agent', 'PostgreSQL'].map(
-    (header) => ({ header, align: 'left' }) as const,
-  )
+  const columns = ['Member', 'Role', 'State', 'Agent', 'PostgreSQL']
   const rows = members.map(({ name, isLeader, state, kind, version, postgres }) => [
     name,
     isLeader ? 'Leader' : 'Replica',

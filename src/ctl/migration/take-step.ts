@@ -93,8 +93,7 @@ async function awaitAgentExchange(
     })
     if (snapshot === null) continue
     const member = (await readMigrationStates(session, snapshot.groups[0])).find(({ name }) => name === before.name)
-    // `silence` is the reason why the member's agent does not answer, or `null` if it does. `startedAt` is its postmaster's start time, and `kind`
-    // says which program runs the member. A former leader must have the lock again.
+    // A former leader must have the lock again.
     const isBack = member?.silence === null && member.startedAt !== null && member.isLeader === before.isLeader
     if (isBack && member.kind === to) {
       line.clear()

@@ -9,7 +9,7 @@ import { dirname } from 'node:path'
 import { archiveUse } from '../../backup/claim.ts'
 import { managedFile, type Storage } from '../../backup/core/storage.ts'
 import { QUIET_MS } from '../../backup/core/writers.ts'
-import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
+import { copyPlaceObstacle } from '../../backup/make-copy.ts'
 import {
   recoveryStagingDir,
   removeUnfinished,
@@ -34,6 +34,7 @@ import {
   planRestore,
   type RestoreOptions,
   type RestorePlan,
+  restoreCopy,
   shortfallText,
   skipUsedTimelines,
   sourceText,
@@ -44,7 +45,6 @@ import { groupOf, settingsOf } from '../dcs/snapshot.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import { withHosts } from '../hosts/member-plan.ts'
 import type { LocalMember, Session } from '../session.ts'
-import { ProgressDisplay } from '../term/progress-display.ts'
 import { confirmName } from '../term/prompts.ts'
 import { strictModeText } from './ending.ts'
 import { clusterPrefix, ownRaftOptions, whatStillRuns } from './look.ts'
@@ -90,7 +90,6 @@ export async function recoverFromBackup(
   await refuseBesidePartner(session, view.config?.document ?? {}, origin.repository.database?.systemIdentifier)
   const lastWriteMs = await lastArchivedMs(session, origin)
   const copyDir = recoveryStagingDir(member.dataDir)
-  // `place` describes the temporary server that has run on the restored copy, with its directory and its log file.
   const { systemIdentifier, place } = await restore(session, member, origin, copyDir)
   const dynamic = await dynamicConfig(session, view, copyDir)
   terminal.write(`${shortfallText(origin)}The dynamic configuration is that of ${dynamic.source}.
@@ -227,7 +226,7 @@ function restore(
   origin: RestorePlan,
   dataDir: string,
 ): Promise<{ readonly systemIdentifier: string; readonly place: CopyServer }> {
-  const { terminal, clock, signal } = session
+  const { terminal, clock } = session
   const { binDir, backup, until } = origin
   return withPrivateServerSettings(dataDir, binDir, async (place) => {
     // This removes what a killed run has left. A run as root removes nothing, because `copyPlaceObstacle` is about to refuse it.
@@ -242,11 +241,7 @@ function restore(
       // The recovered cluster must not begin a timeline whose number the archive already has.
       await skipUsedTimelines(origin, dataDir)
     }
-    const display = new ProgressDisplay(session)
-    const made = await display.during(() =>
-      makeCopy({ ...origin, place, member, beforeStart, onProgress: display.report }, clock, signal),
-    )
-    if (made.kind === 'failed') throw new CtlError(`Nothing was changed: ${made.reason}`)
+    const made = await restoreCopy(session, { ...origin, place, member, beforeStart })
     const lastCommit = made.lastCommit ?? `before the end of the backup, ${printUtcSeconds(backup.stopMs)}`
     terminal.write(`The last transaction in it: ${lastCommit}\n`)
     const systemIdentifier = await setPasswords(session, member, place).catch(async (error: unknown) => {

@@ -20,6 +20,7 @@ import { addressOf } from '../../raft/replica/identity.ts'
 import { settingsOf } from '../dcs/snapshot.ts'
 import { CtlError, SetupError } from '../errors.ts'
 import type { Session } from '../session.ts'
+import { superuserLogin } from '../sql/ask.ts'
 import type { Peer, RecoveryFacts, StrayServer } from './verdict.ts'
 
 const ASK_MS = 5000
@@ -61,7 +62,7 @@ export async function surveyHosts(
   if (host === null) throw new CtlError('Nothing was changed: this is a witness. Run this on a host with data')
   const view = viewOf(survey, clusterPrefix(session, cluster))
   const members = [...survey.voters, ...survey.learners].map(addressOf)
-  // The successor is the Raft group that an earlier `recover` has founded, if this host knows of one.
+  // An earlier `recover` may have founded a group with further members.
   const addresses = [...new Set([...members, ...(survey.successor?.members.map(addressOf) ?? []), ...partners])].filter(
     (address) => address !== selfAddress,
   )
@@ -169,16 +170,8 @@ async function serverRoleAt(
   address: string,
 ): Promise<StrayServer['role'] | null> {
   const { host, port } = splitHostPort(address, null)
-  const connected = await sql.connect({
-    ...member?.security,
-    host,
-    port: port ?? '5432',
-    user: member?.superuser ?? 'postgres',
-    dbname: 'postgres',
-    application_name: 'matriarchctl',
-    options: sessionOptions({ major: 0, isSuperuser: true }, { synchronous_commit: 'local' }),
-    ...(member?.password ? { password: member.password } : {}),
-  })
+  const options = sessionOptions({ major: 0, isSuperuser: true }, { synchronous_commit: 'local' })
+  const connected = await sql.connect({ ...superuserLogin(member, host, port ?? '5432'), options })
   if (connected.kind === 'failed') return UNREACHABLE.test(connected.message) ? null : { unknown: connected.message }
   const answer = await Promise.race([
     connected.session.run('SELECT pg_catalog.pg_is_in_recovery()'),

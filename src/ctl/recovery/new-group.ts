@@ -65,7 +65,6 @@ export function newGroup(
   const { leader: _leader, shutdownLsn: _shutdownLsn, ...status } = view.status
   const lastLsn = Math.min(status.lastLsn, walEnd?.lsn ?? ZERO_LSN) as Lsn
   const config = recoveredConfig(view.config?.valid ? view.config.document : dynamic, wallMs, walEnd?.timeline)
-  // A host's `successor` is a group that an earlier `matriarchctl recover` has founded, if the host knows of one.
   const groups = surveys.flatMap(({ group: one, successor }) => [one, successor?.group, ...(successor?.replaces ?? [])])
   return {
     group,

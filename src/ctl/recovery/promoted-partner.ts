@@ -1,7 +1,7 @@
-import { parsePartnerSite, serversOf } from '../../cluster/partner-site.ts'
+import { parsePartnerSite } from '../../cluster/partner-site.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { CtlError } from '../errors.ts'
-import { askPartnerServer } from '../rejoin/run.ts'
+import { askPartner } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
 
 /**
@@ -17,9 +17,7 @@ export async function refuseBesidePartner(
   systemIdentifier: string | undefined,
 ): Promise<void> {
   const partner = document['standby_cluster'] ? null : parsePartnerSite(document['partner_site'])
-  const answers = await Promise.all(
-    (partner ? serversOf(partner) : []).map((server) => askPartnerServer(session, server)),
-  )
+  const answers = await askPartner(session, partner)
   const primary = answers.find((one) => one.kind === 'primary' && one.systemIdentifier === systemIdentifier)
   if (!primary) return
   throw new CtlError(

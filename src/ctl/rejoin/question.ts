@@ -1,6 +1,6 @@
 import type { ServerAddress } from '../../cluster/partner-site.ts'
 import type { Session } from '../session.ts'
-import { askServer } from '../sql/ask.ts'
+import { askServer, superuserLogin } from '../sql/ask.ts'
 
 /**
  * Runs one query for `demote-cluster --rejoin`, as the superuser, on a server of this site or of its partner site.
@@ -11,15 +11,6 @@ export async function firstRow(
   { host, port }: ServerAddress,
   question: string,
 ): Promise<readonly (string | null)[] | string> {
-  const login = {
-    ...member?.security,
-    host,
-    port,
-    user: member?.superuser ?? 'postgres',
-    dbname: 'postgres',
-    application_name: 'matriarchctl',
-    ...(member?.password ? { password: member.password } : {}),
-  }
-  const answer = await askServer({ sql, clock }, login, question, signal)
+  const answer = await askServer({ sql, clock }, superuserLogin(member, host, port), question, signal)
   return 'kind' in answer ? answer.message : (answer[0] ?? [])
 }

@@ -124,10 +124,7 @@ interface Sites {
 }
 
 async function askSites(session: Session, group: Group, partner: PartnerSite): Promise<Sites> {
-  const [leader, ...answers] = await Promise.all([
-    askLeader(session, group),
-    ...serversOf(partner).map((server) => askPartnerServer(session, server)),
-  ])
+  const [leader, answers] = await Promise.all([askLeader(session, group), askPartner(session, partner)])
   const other = answers
     .filter((answer) => answer.kind === 'primary')
     .find(({ systemIdentifier }) => systemIdentifier !== expectedSystem(group.view))
@@ -139,8 +136,7 @@ async function checkAndStore(session: Session, group: Group, request: RejoinRequ
   const { view, settings } = group
   const { cluster, given, force } = request
   const { partner, leader, answers, other } = sites
-  // A partner with another system identifier is accepted only if its upgrade record shows that it descends from this cluster. `proof` is that record,
-  // or a text that says why there is none.
+  // A partner with another system identifier is accepted only if its upgrade record shows that it descends from this cluster.
   const proof = other ? await proveUpgrade(session, group, other) : null
   refuseIfAny(cluster, partnerBlockers(view, partner, answers, leader, proof))
   const record = typeof proof === 'string' ? null : proof
@@ -199,8 +195,12 @@ async function askLeader(session: Session, { view }: Group): Promise<PartnerAnsw
   return address?.host ? askPartnerServer(session, { host: address.host, port: String(address.port) }) : null
 }
 
+export function askPartner(session: Session, partner: PartnerSite | null): Promise<readonly PartnerAnswer[]> {
+  return Promise.all((partner ? serversOf(partner) : []).map((server) => askPartnerServer(session, server)))
+}
+
 /** Asks a server whether it is a primary, and for its system identifier and physical slots. A standby or a silent server is `unfit` as a source. */
-export async function askPartnerServer(session: Session, server: ServerAddress): Promise<PartnerAnswer> {
+async function askPartnerServer(session: Session, server: ServerAddress): Promise<PartnerAnswer> {
   const unfit = (reason: string): PartnerAnswer => ({ ...server, kind: 'unfit', reason })
   const row = await firstRow(session, server, SERVER_STATE_SQL)
   if (typeof row === 'string') return unfit(row)

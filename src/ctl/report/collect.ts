@@ -11,7 +11,7 @@ import { inOneLine } from '../../cluster/text/values.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { loadCache } from '../../config/cache.ts'
 import type { MemberJournal } from '../../diagnostics/incidents/events.ts'
-import type { AnyCommand } from '../cli/command.ts'
+import type { Command } from '../cli/command.ts'
 import { parseOptions, readArguments } from '../cli/parse.ts'
 import doctor from '../commands/doctor.ts'
 import history from '../commands/history.ts'
@@ -31,7 +31,7 @@ const DAYS = 7
 const UNLIMITED_WIDTH = 100_000
 
 /** The commands whose output goes into the bundle. */
-const DIAGNOSES: readonly (readonly [file: string, command: AnyCommand, ...flags: string[]])[] = [
+const DIAGNOSES: readonly (readonly [file: string, command: Command, ...flags: string[]])[] = [
   ['status.txt', status],
   ['status.json', status, '--json'],
   ['why.txt', why, `--since=${DAYS}d`],
@@ -150,7 +150,7 @@ async function diagnose(
       false,
     )
     try {
-      await command.runWith(quiet, readArguments(command.arguments, [cluster]), options)
+      await command.run(quiet, readArguments(command.arguments, [cluster]), options)
     } catch (error) {
       gaps.push(`matriarchctl/${file}: ${errorText(error).split('\n')[0]}`)
     }

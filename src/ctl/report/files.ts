@@ -26,7 +26,6 @@ export function redactedFiles(
   const tags = [...(view?.members ?? []).map(({ data }) => data.raw), ...statuses.values()].map((one) =>
     sectionOf(one, 'tags'),
   )
-  // `partial` is set if the file of a secret could not be read, and `readable` is then the configuration without that secret.
   for (const document of [config.partial?.readable ?? config.document, dynamic ?? {}, ...tags])
     redaction.collectSecrets(document)
   const isLocalCluster = config.scope === cluster

@@ -1,4 +1,7 @@
-import { aborted, type Clock, withBudget } from '../../ports/clock.ts'
+import { type Clock } from '../../ports/clock.ts'
+import type { Login } from '../../upgrade/check/schema-trial.ts'
+import { resultWithin } from '../poll.ts'
+import type { LocalMember } from '../session.ts'
 import type { Keywords, SqlClient, SqlFailure, SqlRows } from './client.ts'
 
 const ANSWER_MS = 10_000
@@ -9,6 +12,16 @@ export interface Link {
 }
 
 export type Rows = SqlRows['rows']
+
+/** The login of this host's superuser at another server. */
+export function superuserLogin(member: LocalMember | null, host: string, port: string): Keywords {
+  const { superuser: user = 'postgres', password = null, security = {} } = member ?? {}
+  return keywordsOf({ host, port, user, password, security }, 'postgres')
+}
+
+export function keywordsOf({ security, password, host, port, user }: Login, dbname: string): Keywords {
+  return { ...security, host, port, user, dbname, application_name: 'matriarchctl', ...(password ? { password } : {}) }
+}
 
 /**
  * Runs one transaction on a connection of its own. `ANSWER_MS` counts from the end of the login, for which the SQL client has its own limit.
@@ -22,9 +35,7 @@ export async function askServer(
 ): Promise<Rows | SqlFailure> {
   const connected = await sql.connect(server)
   if (connected.kind === 'failed') return connected
-  const answer = await withBudget(clock, ANSWER_MS, signal, (budget) =>
-    Promise.race([connected.session.run(text), aborted(budget.signal)]),
-  )
+  const answer = await resultWithin({ clock, signal }, ANSWER_MS, () => connected.session.run(text))
   connected.session.close()
   if (answer === null) return { kind: 'failed', sqlState: null, message: `no answer within ${ANSWER_MS / 1000} s` }
   return answer.kind === 'failed' ? answer : answer.kind === 'rows' ? answer.rows : []

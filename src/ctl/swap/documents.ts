@@ -37,7 +37,7 @@ export function preparedTarget(target: Side, source: Side, id: string): JsonObje
 /** Marks the source as prepared, and records the slot from which the target streams now, so that `finishedSource` can remove it. */
 export function preparedSource(source: Side, target: Side, id: string): JsonObject {
   const slot = target.settings.standbyCluster?.primarySlotName ?? null
-  return withClusterSwap(source.document, {
+  const swap = {
     id,
     role: 'source',
     phase: 'prepared',
@@ -45,7 +45,8 @@ export function preparedSource(source: Side, target: Side, id: string): JsonObje
     leader: null,
     slot,
     shutdown: null,
-  })
+  } as const
+  return withClusterSwap(source.document, swap)
 }
 
 /**

@@ -117,7 +117,6 @@ export function nextStep(sides: Sides, run: Run): Step {
     )
   if (swap?.role !== 'target') return beginOrEnd(sides, run)
   const recordInSource = source.settings.clusterSwap
-  // `swap` is the target's record of the swap. `own` is the source's record of the same swap, or `null` if the source has none.
   const pair = {
     source,
     target,
@@ -167,7 +166,7 @@ function beginOrEnd({ wanted, other }: Sides, run: Run): Step {
       `Remove what an earlier swap left in ${withStaleRecord.name}`,
     )
   if (!isStandby(wanted))
-    // The wanted cluster is the primary already. `initialize` holds the system identifier, which a standby cluster shares with its primary.
+    // The wanted cluster is the primary already. A standby cluster has the system identifier of its primary.
     return wanted.view.initialize === other.view.initialize
       ? (awaitPrimary(wanted) ?? { kind: 'done' })
       : refuse(`${other.name} is no copy of ${wanted.name}`)

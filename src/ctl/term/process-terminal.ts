@@ -19,7 +19,12 @@ export function processTerminal(streams: Streams, onInterrupt: () => void): Term
   const { input, output, error } = streams
 
   const isTerminal = input.isTTY
-  let piped: PipedLines | null = null
+  let piped: AsyncIterator<string, undefined> | null = null
+  const askPipe = async (question: string): Promise<string | null> => {
+    output.write(question)
+    piped ??= createInterface({ input, terminal: false, crlfDelay: Number.POSITIVE_INFINITY })[Symbol.asyncIterator]()
+    return (await piped.next()).value ?? null
+  }
   return {
     isInteractive: output.isTTY,
     showsProgress: error.isTTY,
@@ -30,48 +35,14 @@ export function processTerminal(streams: Streams, onInterrupt: () => void): Term
     write: (text) => void output.write(output.isTTY ? withoutControlCharacters(text) : text),
     writeError: (text) => void error.write(error.isTTY ? withoutControlCharacters(text) : text),
     clear: (what) => void (what === 'screen' ? output : error).write(CLEAR[what]),
-    readLine: (question) => {
-      if (isTerminal) return askTerminal(streams, question, onInterrupt)
-      output.write(question)
-      piped ??= new PipedLines(input)
-      return piped.next()
-    },
+    readLine: (question) => (isTerminal ? askTerminal(streams, question, onInterrupt) : askPipe(question)),
     readSecret: async (question) => {
       const terminal = isTerminal ? input : controllingTerminal()
       if (terminal) return askHidden(terminal, output, question, onInterrupt)
       error.write('Warning: Password input may be echoed.\n')
-      output.write(question)
-      piped ??= new PipedLines(input)
-      return piped.next()
+      return askPipe(question)
     },
     readAll: async (maxBytes) => String(await readAtMost(input, maxBytes)),
-  }
-}
-
-/** Buffers the lines of a pipe until a prompt reads them. */
-class PipedLines {
-  readonly #lines: string[] = []
-  readonly #waiting: ((line: string | null) => void)[] = []
-  #ended = false
-
-  constructor(input: NodeJS.ReadStream) {
-    const reader = createInterface({ input, terminal: false, crlfDelay: Number.POSITIVE_INFINITY })
-    reader.on('line', (line) => {
-      const waiting = this.#waiting.shift()
-      if (waiting) waiting(line)
-      else this.#lines.push(line)
-    })
-    reader.on('close', () => {
-      this.#ended = true
-      for (const waiting of this.#waiting.splice(0)) waiting(null)
-    })
-  }
-
-  next(): Promise<string | null> {
-    const line = this.#lines.shift()
-    if (line !== undefined) return Promise.resolve(line)
-    if (this.#ended) return Promise.resolve(null)
-    return new Promise((resolve) => this.#waiting.push(resolve))
   }
 }
 

@@ -100,7 +100,7 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
       serveLocally(service, signal).catch((error: Error) => {
         throw new CtlError(error.message)
       }),
-    page: (program, args, text) => withTerminalLent(() => runPager(program, args, text)),
+    page: async (program, args, text) => void (await withTerminalLent(() => exitCode(program, args, text))),
     cleanUp: () => {
       for (const path of temporary) rmSync(path, { force: true })
     },
@@ -126,12 +126,17 @@ function reasonOf(error: unknown): string {
   return code ?? 'unknown error'
 }
 
-/** Runs a program on the user's terminal, and returns its exit code, or -1 if a signal has ended it. */
-function exitCode(program: string, args: readonly string[]): Promise<number> {
+/**
+ * Runs a program on the user's terminal, and returns its exit code, or -1 if a signal has ended it.
+ * @param input the text that a pager reads instead of the terminal
+ */
+function exitCode(program: string, args: readonly string[], input?: string): Promise<number> {
   return new Promise((resolve, reject) => {
-    const child = spawn(program, args, { stdio: 'inherit' })
+    const child = spawn(program, args, { stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', 'inherit'] })
     child.once('error', (error) => reject(new CtlError(`Can not run ${program}: ${reasonOf(error)}`)))
     child.once('close', (code, signal) => resolve(code ?? (signal === null ? 1 : -1)))
+    // The write fails if the user quits the pager before the end.
+    child.stdin?.on('error', () => {}).end(input ?? '')
   })
 }
 
@@ -166,16 +171,5 @@ function runInOwnGroup(commandLine: string, env: NodeJS.ProcessEnv, signal: Abor
     signal.addEventListener('abort', stop, { once: true })
     child.once('error', (error) => reject(new CtlError(`Can not run /bin/sh: ${reasonOf(error)}`)))
     child.once('exit', end)
-  })
-}
-
-function runPager(program: string, args: readonly string[], text: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(program, args, { stdio: ['pipe', 'inherit', 'inherit'] })
-    // The write fails if the user quits the pager before the end.
-    child.stdin.on('error', () => {})
-    child.once('error', (error) => reject(new CtlError(`Can not run ${program}: ${reasonOf(error)}`)))
-    child.once('close', () => resolve())
-    child.stdin.end(text)
   })
 }

@@ -1,6 +1,6 @@
 import { elapsedMs } from '../../cluster/time.ts'
 import { flag, float } from '../cli/options.ts'
-import { CtlError, messageOf } from '../errors.ts'
+import { shownError } from '../errors.ts'
 import type { Session } from '../session.ts'
 
 export const WATCH_OPTIONS = {
@@ -23,10 +23,7 @@ export async function watched(
   const clear = (): void => {
     if (clears && terminal.isInteractive) terminal.clear('screen')
   }
-  if (!(intervalMs > 0)) {
-    terminal.write(await render())
-    return
-  }
+  if (!(intervalMs > 0)) return terminal.write(await render())
   let shown = false
   while (!signal.aborted) {
     const began = clock.now()
@@ -38,7 +35,7 @@ export async function watched(
     } catch (error) {
       if (!shown || signal.aborted) throw error
       clear()
-      terminal.writeError(`Error: ${error instanceof CtlError ? error.message : messageOf(error)}\n`)
+      terminal.writeError(`Error: ${shownError(error)}\n`)
     }
     await clock.sleep(intervalMs - elapsedMs(began, clock.now()), signal)
   }

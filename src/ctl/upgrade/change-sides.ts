@@ -15,6 +15,7 @@ import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { openTree, readUpgradeRecordOf, withSides } from './sides.ts'
+import type { Obstacle } from './status.ts'
 import { agentRoles, obstaclesOf, upgradeStatus, type Waivers } from './status.ts'
 import { warnOfContents, warnOfJobs, warnOfSetup } from './warnings.ts'
 
@@ -46,19 +47,14 @@ export async function cutOver(
   if (!found) throw new CtlError(`${scope} is not prepared: matriarchctl upgrade prepare ${scope} --to MAJOR`)
   const { record } = found
   const name = to === 'old' ? scope : record.peer
-  // `record.clients` is the side that is open to clients now.
-  if (record.clients === to) {
-    terminal.write(`Clients are on ${name} already\n`)
-    return
-  }
+  if (record.clients === to) return terminal.write(`Clients are on ${name} already\n`)
   await withSides(session, scope, record, async (sides) => {
     terminal.write(`${lastVerificationText(scope, await lastVerification([sides.old.server, sides.new.server]))}\n`)
-    let obstacles: ReturnType<typeof obstaclesOf> = []
+    let obstacles: readonly Obstacle[] = []
     await withProgress(session, 'Waiting for the other cluster', READY_MS, () =>
       poll(session, { everyMs: POLL_MS, limitMs: READY_MS }, async () => {
         obstacles = obstaclesOf(await upgradeStatus(record, sides, agentRoles(session)), waivers)
-        // An obstacle with `passes` is temporary. The wait ends as soon as there is one that will not go away by itself.
-        return obstacles.length === 0 || obstacles.some(({ passes }) => !passes)
+        return obstacles.length === 0 || obstacles.some(({ isTemporary }) => !isTemporary)
       }),
     )
     if (obstacles.length > 0)
@@ -79,7 +75,6 @@ export async function cutOver(
     await copyDatabasePrivileges(source, sides[to].server)
     const routers = await sides[record.clients].routers()
     const stored = await readUpgradeRecordOf(session, scope)
-    // `step` is the record's revision, which every change raises.
     if (stored?.record.step !== record.step)
       throw new CtlError('Another client has changed the upgrade meanwhile: try again')
     const tree = await openTree(session, scope)

@@ -21,6 +21,7 @@ import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { checkArchiver } from './archiver.ts'
 import type { LeaderServer } from './leader-server.ts'
+import { leaderServer } from './leader-server.ts'
 
 const LIMIT_MS = 1_800_000
 
@@ -28,6 +29,27 @@ export interface UpgradeCheckResult {
   readonly source: SourceFacts
   readonly target: TargetFacts
   readonly findings: readonly Finding[]
+}
+
+interface CheckOptions {
+  readonly to: number
+  readonly binDir: string | null
+  readonly inPlace?: boolean
+}
+
+/** Prints the check with which an upgrade begins. @throws {CtlError} if an issue blocks the upgrade */
+export async function requirePassedCheck(
+  session: Session,
+  scope: string,
+  group: Group,
+  options: CheckOptions,
+): Promise<UpgradeCheckResult> {
+  const checked = await leaderServer(session, scope, group).closeAfter((server) =>
+    checkUpgrade(session, server, group, options),
+  )
+  session.terminal.write(checkText(scope, checked))
+  if (hasBlockingFinding(checked)) throw new CtlError('Nothing was changed')
+  return checked
 }
 
 /**
@@ -38,7 +60,7 @@ export async function checkUpgrade(
   session: Session,
   server: LeaderServer,
   { view }: Group,
-  { to, binDir, inPlace }: { readonly to: number; readonly binDir: string | null; readonly inPlace?: boolean },
+  { to, binDir, inPlace }: CheckOptions,
 ): Promise<UpgradeCheckResult> {
   const { signal } = session
   try {
@@ -47,7 +69,6 @@ export async function checkUpgrade(
     const found = await findInstallation(to, binDir, signal)
     // The schema is tried only if the target version is newer than the running one.
     const trial = Math.floor(source.version / 10_000) < to ? { login: server.login } : null
-    // `found` is the installation of the new version, or else the places that were searched for it.
     const target: TargetFacts =
       'binDir' in found
         ? await withProgress(session, 'Trying the definitions', LIMIT_MS, () =>

@@ -15,7 +15,7 @@ import { lastVerification } from '../../upgrade/verify/result.ts'
 import { readGroup, tryWriteConfig } from '../dcs/reading.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import type { Session } from '../session.ts'
-import { type ClusterSide, openSide, readUpgradeRecordOf } from './sides.ts'
+import { readUpgradeRecordOf, withSide } from './sides.ts'
 import { KNOWN_DIFFERENCE, localWriteTexts } from './status.ts'
 import { warnOfSetup } from './warnings.ts'
 
@@ -106,7 +106,7 @@ async function markFinished(
  */
 function makeOrdinaryCluster(session: Session, scope: string, record: UpgradeRecord, routedAs: string): Promise<void> {
   return withSide(session, scope, async ({ server, applyRecord }) => {
-    // `applyRecord` has the agent open the cluster to the clients that still wait. In case the agent is down, this command then opens it itself.
+    // The agent opens the cluster to the clients that still wait. In case the agent is down, this command then opens it itself.
     await applyRecord()
     if (await sideState(server)) await setSide(server, { step: record.step, isOpen: true })
     await removeUpgradeObjects(server)
@@ -114,15 +114,6 @@ function makeOrdinaryCluster(session: Session, scope: string, record: UpgradeRec
     if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
     await writeUpgradeSection(session, scope, config, record, { of: routedAs, finished: record.step })
   })
-}
-
-async function withSide<T>(session: Session, scope: string, work: (side: ClusterSide) => Promise<T>): Promise<T> {
-  const side = await openSide(session, scope)
-  try {
-    return await work(side)
-  } finally {
-    side.server.close()
-  }
 }
 
 /** Replaces the section `upgrade` of the dynamic configuration. The same write removes the slots and settings that the upgrade added. */

@@ -11,6 +11,7 @@ import {
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
+import { keywordsOf } from '../sql/ask.ts'
 import type { SqlRows, SqlSession } from '../sql/client.ts'
 
 type Answer = Pick<SqlRows, 'columns' | 'rows'>
@@ -46,8 +47,11 @@ export class LeaderServer implements Server {
   }
 
   rowsInOwnSession(database: string, sql: string): Promise<Rows> {
-    const own = new LeaderServer(this.#session, this.login)
-    return own.rows(database, sql).finally(() => own.close())
+    return new LeaderServer(this.#session, this.login).closeAfter((own) => own.rows(database, sql))
+  }
+
+  closeAfter<T>(work: (server: LeaderServer) => Promise<T>): Promise<T> {
+    return work(this).finally(() => this.close())
   }
 
   async #run(database: string, sql: string): Promise<Answer> {
@@ -66,17 +70,8 @@ export class LeaderServer implements Server {
   }
 
   async #connect(database: string): Promise<SqlSession> {
-    const { host, port, user, password, security } = this.login
-    const connected = await this.#session.sql.connect({
-      ...security,
-      host,
-      port,
-      user,
-      dbname: database,
-      application_name: 'matriarchctl',
-      options: SESSION_OPTIONS,
-      ...(password === null ? {} : { password }),
-    })
+    const { host, port } = this.login
+    const connected = await this.#session.sql.connect({ ...keywordsOf(this.login, database), options: SESSION_OPTIONS })
     if (connected.kind === 'failed')
       throw new ServerRefused(`${host}:${port}, database ${database}: ${connected.message}`, connected.sqlState)
     this.#connections.set(database, connected.session)

@@ -6,6 +6,7 @@
 import { realpath, rename, writeFile } from 'node:fs/promises'
 import { isObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
+import { at } from '../../config/document-path.ts'
 import { withChoiceOfFile } from '../../config/replication-choice.ts'
 import { printYaml } from '../../config/yaml/yaml-print.ts'
 import { inspectSource, MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
@@ -91,24 +92,21 @@ export async function copyCluster(
 ): Promise<void> {
   const { config, clock, signal, log } = session
   const { member, document } = config
-  const bootstrap = isObject(document['bootstrap']) ? document['bootstrap'] : {}
-  const dcs = isObject(bootstrap['dcs']) ? bootstrap['dcs'] : {}
-  const pointer = parseUpgradePointer(dcs['upgrade'])
+  const pointer = parseUpgradePointer(at(document, ['bootstrap', 'dcs', 'upgrade']))
   if (!member || !pointer) throw new CtlError('copy is for agents of a new cluster: see matriarchctl upgrade member')
-  // `pointer.of` is the scope of the old cluster, which has the upgrade record.
-  const stored = await readUpgradeRecordOf(session, pointer.of)
-  if (!stored) throw new CtlError(`${pointer.of} is not prepared any more`)
+  const oldScope = pointer.of
+  const stored = await readUpgradeRecordOf(session, oldScope)
+  if (!stored) throw new CtlError(`${oldScope} is not prepared any more`)
   const { record } = stored
-  const group = await readGroup(session, pointer.of)
-  const server = leaderServer(session, pointer.of, group)
-  try {
+  const group = await readGroup(session, oldScope)
+  await leaderServer(session, oldScope, group).closeAfter(async (server) => {
     // A second copy is refused once the new cluster subscribes. Copying advances the old cluster's logical slots, so the subscriber would miss the
     // changes that they skip.
     if (
       record.isFinished ||
       (await databasesWithoutSubscription(server, record.slots)).length < Object.keys(record.slots).length
     )
-      throw new CtlError(`${record.peer} was copied already. To start over: matriarchctl upgrade abort ${pointer.of}`)
+      throw new CtlError(`${record.peer} was copied already. To start over: matriarchctl upgrade abort ${oldScope}`)
     const source = await inspectSource(server)
     const { old, target } = await bothInstallations(session, source.version, { to, binDir: member.binDir }, oldBinDir)
     const hostGlibcVersion = await collationVersion(signal)
@@ -117,52 +115,44 @@ export async function copyCluster(
     const { newDataDir, workDir } = takeCopyFolder(dataDir)
     let position = ''
     const display = new ProgressDisplay(session)
-    const making = makeNewData(
-      {
-        from: copySource(session, group),
-        old,
-        target,
-        user: server.login.user,
-        dataDir: newDataDir,
-        workDir,
-        logDir: logFolderOf(dataDir),
-        position: async () => {
-          // The slots and the copy must stand at one LSN, so that the subscriptions neither miss nor repeat a commit.
-          position = await alignSlots(server, record.slots)
-          return { lsn: position, primary: { ...server.login, ...replicationUser(member) } }
-        },
-        // Indexes on text have to be rebuilt if this host sorts text with another version of glibc or ICU than the old cluster.
-        reindexes:
-          (source.collationVersion !== null && source.collationVersion !== hostGlibcVersion) ||
-          (await hasOtherIcu(source, server.login, target, signal)),
-        onStep: (step) => {
-          display.clear()
-          session.terminal.writeError(`upgrade copy: ${step}\n`)
-        },
-        onProgress: display.report,
-        finish: async ({ socketDir, port }, superuser) => {
-          const own = new LeaderServer(session, { host: socketDir, port, user: superuser, password: null })
-          try {
-            // The new cluster begins closed to clients. It also records the LSN at which it was copied (`position`), for `upgrade prepare`.
-            await setSide(own, { step: record.step, isOpen: false })
-            await recordCopyPosition(own, position)
-            return null
-          } finally {
-            own.close()
-          }
-        },
+    const request: Parameters<typeof makeNewData>[0] = {
+      from: copySource(session, group),
+      old,
+      target,
+      user: server.login.user,
+      dataDir: newDataDir,
+      workDir,
+      logDir: logFolderOf(dataDir),
+      position: async () => {
+        // The slots and the copy must stand at one LSN, so that the subscriptions neither miss nor repeat a commit.
+        position = await alignSlots(server, record.slots)
+        return { lsn: position, primary: { ...server.login, ...replicationUser(member) } }
       },
-      clock,
-      signal,
-    )
-    const made = await display.during(() => making)
+      // Indexes on text have to be rebuilt if this host sorts text with another version of glibc or ICU than the old cluster.
+      reindexes:
+        (source.collationVersion !== null && source.collationVersion !== hostGlibcVersion) ||
+        (await hasOtherIcu(source, server.login, target, signal)),
+      onStep: (step) => {
+        display.clear()
+        session.terminal.writeError(`upgrade copy: ${step}\n`)
+      },
+      onProgress: display.report,
+      finish: async ({ socketDir, port }, superuser) => {
+        const login = { host: socketDir, port, user: superuser, password: null }
+        return new LeaderServer(session, login).closeAfter(async (own) => {
+          // The new cluster begins closed to clients, and `upgrade prepare` needs the LSN at which it was copied.
+          await setSide(own, { step: record.step, isOpen: false })
+          await recordCopyPosition(own, position)
+          return null
+        })
+      },
+    }
+    const made = await display.during(() => makeNewData(request, clock, signal))
     if (made.kind === 'failed') throw new CtlError(`The copy has failed at ${made.step}: ${made.reason}`)
     await copyAccessFiles(server, newDataDir)
     await rename(newDataDir, dataDir)
     for (const { name, tookMs } of made.steps) log.info(`${name}: ${(tookMs / 1000).toFixed(1)} s`)
-  } finally {
-    server.close()
-  }
+  })
 }
 
 /**

@@ -14,7 +14,6 @@ import { newScope } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { withUpgrade } from '../../upgrade/core/settings.ts'
 import {
-  databasesWithoutSubscription,
   exemptFromTimeout,
   missingSlots,
   movedSlots,
@@ -30,9 +29,9 @@ import { CtlError } from '../errors.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
-import { checkText, checkUpgrade, hasBlockingFinding, type UpgradeCheckResult } from './check.ts'
+import { requirePassedCheck } from './check.ts'
 import { leaderServer } from './leader-server.ts'
-import { type ClusterSide, readUpgradeRecordOf, withSides } from './sides.ts'
+import { type ClusterSide, isSubscribed, readUpgradeRecordOf, withSides } from './sides.ts'
 
 const SLOTS_LIMIT_MS = 120_000
 const POLL_MS = 500
@@ -44,23 +43,20 @@ export interface PrepareOptions {
 
 /**
  * Sets up the logical replication between the old and the new cluster. A second run resumes, and keeps what exists.
- * @returns whether the new cluster replicates from the old one
  */
-export async function prepare(session: Session, scope: string, options: PrepareOptions): Promise<boolean> {
+export async function prepare(session: Session, scope: string, options: PrepareOptions): Promise<void> {
   const { terminal } = session
   const group = await readGroup(session, scope)
   const record =
     (await readUpgradeRecordOf(session, scope))?.record ?? (await checkAndRecordUpgrade(session, scope, group, options))
-  // `clients` says which cluster serves the clients. An upgrade that has ended with them on the old cluster was aborted.
+  // An upgrade that has ended with the clients on the old cluster was aborted.
   if (record.isFinished)
     throw new CtlError(
       `This upgrade has ended: matriarchctl upgrade ${record.clients === 'old' ? 'abort' : 'finish'} ${scope} does the rest`,
     )
-  // `peer` is the name of the new cluster, and `slots` maps each database to its logical slot.
   if (record.peer !== newScope(scope, options.to))
     throw new CtlError(`${scope} moves to ${record.peer} already: matriarchctl upgrade abort ${scope} ends that`)
-  const server = leaderServer(session, scope, group)
-  try {
+  await leaderServer(session, scope, group).closeAfter(async (server) => {
     await prepareSource(server, Object.keys(record.slots))
     // The leader's agent creates the slots that the upgrade record names.
     const hasSlots = async (): Promise<boolean> => (await missingSlots(server, record.slots)).length === 0
@@ -68,20 +64,15 @@ export async function prepare(session: Session, scope: string, options: PrepareO
       poll(session, { everyMs: POLL_MS, limitMs: SLOTS_LIMIT_MS }, hasSlots),
     )
     if (!areMade) throw new CtlError('The leader does not make the slots: see its log')
-  } finally {
-    server.close()
-  }
+  })
   const newCluster = await readGroup(session, record.peer)
-  if (lockOwner(newCluster.view) === null) {
-    terminal.write(
+  if (lockOwner(newCluster.view) === null)
+    return terminal.write(
       `${scope} is prepared. Next, on each host of the new cluster:\n` +
         `  matriarchctl upgrade member ${scope} --to ${options.to}${options.binDir === null ? '' : ` --bin-dir ${options.binDir}`} --file /etc/matriarch/${record.peer}.yml\n` +
         `Start an agent with that file. When it leads ${record.peer}, run upgrade prepare again\n`,
     )
-    return false
-  }
   await withSides(session, scope, record, async ({ old, new: newSide }) => {
-    // `upgradeAttemptId` is the OID of the role that each upgrade creates anew. A copy that was made for this upgrade has the same one.
     if ((await upgradeAttemptId(newSide.server)) !== (await upgradeAttemptId(old.server)))
       throw new CtlError(
         `${newSide.scope} was not copied for this upgrade, and would lack rows. If it is left from one that was aborted: stop its agents, delete their data, and run matriarchctl remove ${newSide.scope}`,
@@ -91,9 +82,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
       throw new CtlError(
         `${newSide.scope} cannot follow all databases. ${tooLowSettings.flatMap(({ text, todo }) => [text, ...todo]).join('. ')}`,
       )
-    if ((await databasesWithoutSubscription(newSide.server, record.slots)).length > 0)
-      await subscribeBothWays(session, record, old, newSide)
-    else if ((await databasesWithoutSubscription(old.server, record.slots)).length > 0)
+    if (!(await isSubscribed(newSide, record)) || !(await isSubscribed(old, record)))
       await subscribeBothWays(session, record, old, newSide)
     for (const side of [old, newSide]) {
       // `transaction_timeout` must not cancel the replication of a long transaction.
@@ -103,7 +92,6 @@ export async function prepare(session: Session, scope: string, options: PrepareO
     }
   })
   terminal.write(`Success: ${record.peer} follows ${scope}. matriarchctl upgrade status ${scope} says how far it is\n`)
-  return true
 }
 
 /** Records the upgrade in the DCS. From then on the agents take part. */
@@ -118,17 +106,14 @@ async function checkAndRecordUpgrade(
   if (others.length > 0)
     throw new CtlError(`These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`)
   if (!view.config) throw new CtlError(`${scope} has no dynamic configuration`)
-  // A cluster that was the target of an earlier upgrade still names its source (`of`). `finishedAt` is the step at which that upgrade ended.
+  // A cluster that was the target of an earlier upgrade still points to its source.
   const earlier = parseUpgradePointer(view.config.document['upgrade'])
   if (earlier?.finishedAt === null)
     throw new CtlError(`${scope} is the target of another upgrade: matriarchctl upgrade status ${earlier.of}`)
   const inPlace = inPlaceRecordOf(view.config.document)
   if (inPlace && !isInPlaceUpgradeOver(inPlace))
     throw new CtlError(`An in-place upgrade is not finished: matriarchctl upgrade status ${scope}`)
-  const server = leaderServer(session, scope, group)
-  const checked: UpgradeCheckResult = await checkUpgrade(session, server, group, options).finally(() => server.close())
-  session.terminal.write(checkText(scope, checked))
-  if (hasBlockingFinding(checked)) throw new CtlError('Nothing was changed')
+  const checked = await requirePassedCheck(session, scope, group, options)
   const databases = checked.source.databases.map(({ name }) => name)
   const slots = Object.fromEntries(databases.map((name, i) => [name, `matriarch_upgrade_${i + 1}`]))
   const record: UpgradeRecord = {
@@ -160,7 +145,7 @@ async function subscribeBothWays(
   if (copiedLsn === null) throw new CtlError(`${newSide.scope} was not made by matriarchctl upgrade copy`)
   // A slot that has advanced beyond the copy's LSN would skip changes. That is a fault only while the new cluster still has to subscribe.
   const moved = await movedSlots(old.server, record.slots, copiedLsn)
-  const isUnsubscribed = (await databasesWithoutSubscription(newSide.server, record.slots)).length > 0
+  const isUnsubscribed = !(await isSubscribed(newSide, record))
   if (isUnsubscribed && moved.length > 0)
     throw new CtlError(
       `The copy is too old for the slots of ${moved.join(', ')}: recreate the first member of ${newSide.scope}`,

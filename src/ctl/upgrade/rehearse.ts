@@ -70,24 +70,17 @@ export function replicationUser(member: LocalMember | null): Pick<Login, 'user' 
   return { user: member?.superuser ?? 'postgres', password: member?.password ?? null, security: member?.security ?? {} }
 }
 
+interface Rehearsal {
+  readonly group: Group
+  readonly checked: UpgradeCheckResult
+  readonly into: string
+  readonly to: number
+  readonly binDir: string | null
+}
+
 /** Upgrades a full copy in a spare folder and throws it away. A failure here does not affect the cluster. */
-export async function rehearse(
-  session: Session,
-  server: LeaderServer,
-  {
-    group,
-    checked,
-    into,
-    to,
-    binDir,
-  }: {
-    readonly group: Group
-    readonly checked: UpgradeCheckResult
-    readonly into: string
-    readonly to: number
-    readonly binDir: string | null
-  },
-): Promise<void> {
+export async function rehearse(session: Session, server: LeaderServer, rehearsal: Rehearsal): Promise<void> {
+  const { group, checked, into } = rehearsal
   const { terminal, clock, signal } = session
   if (process.geteuid?.() === 0) throw new CtlError('Run this as the user of the server (sudo -u postgres ...)')
   if (!(await isEmptyOrMissing(into)))
@@ -95,12 +88,8 @@ export async function rehearse(
   const bytes = checked.source.databases.reduce((sum, database) => sum + database.bytes, 0)
   const obstacle = await whyNotEnoughSpace({ bytes }, into)
   if (obstacle !== null) throw new CtlError(obstacle)
-  const { old, target } = await bothInstallations(
-    session,
-    checked.source.version,
-    { to, binDir },
-    session.config.member?.binDir ?? null,
-  )
+  const memberBinDir = session.config.member?.binDir ?? null
+  const { old, target } = await bothInstallations(session, checked.source.version, rehearsal, memberBinDir)
   await makeFolder(into).catch((error: unknown) => {
     throw new CtlError(`--into needs a directory that this user can create: ${messageOf(error)}`)
   })
@@ -110,42 +99,34 @@ export async function rehearse(
   )
   try {
     const display = new ProgressDisplay(session)
-    const making = makeNewData(
-      {
-        from,
-        old,
-        target,
-        user: server.login.user,
-        dataDir: join(into, 'new'),
-        workDir: join(into, 'old'),
-        logDir: logFolderOf(into),
-        position: null,
-        reindexes: false,
-        onStep: (step) => {
-          display.clear()
-          terminal.write(`  ${step} ...\n`)
-        },
-        onProgress: display.report,
-        // The last step checks the upgraded copy for corruption, while its temporary server runs. It returns what is wrong, or `null`.
-        finish: async ({ socketDir, port }, superuser) => {
-          const amcheck = join(target.binDir, 'pg_amcheck')
-          const missing = await missingAmcheck(target.binDir, target.major, signal)
-          if (missing !== null) session.log.warning(`Not checked: ${missing}`)
-          if (missing !== null || target.major < AMCHECK_SINCE) return null
-          const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', superuser, '--all', '--install-missing']
-          const read = await runTool(argv, {
-            limitMs: DAY_MS,
-            signal,
-            inBackground: true,
-            env: sessionEnvironment(target.major),
-          })
-          return read.kind === 'done' ? null : read.reason
-        },
+    const request: Parameters<typeof makeNewData>[0] = {
+      from,
+      old,
+      target,
+      user: server.login.user,
+      dataDir: join(into, 'new'),
+      workDir: join(into, 'old'),
+      logDir: logFolderOf(into),
+      position: null,
+      reindexes: false,
+      onStep: (step) => {
+        display.clear()
+        terminal.write(`  ${step} ...\n`)
       },
-      clock,
-      signal,
-    )
-    const made = await display.during(() => making)
+      onProgress: display.report,
+      // The last step checks the upgraded copy for corruption, while its temporary server runs. It returns what is wrong, or `null`.
+      finish: async ({ socketDir, port }, superuser) => {
+        const amcheck = join(target.binDir, 'pg_amcheck')
+        const missing = await missingAmcheck(target.binDir, target.major, signal)
+        if (missing !== null) session.log.warning(`Not checked: ${missing}`)
+        if (missing !== null || target.major < AMCHECK_SINCE) return null
+        const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', superuser, '--all', '--install-missing']
+        const env = sessionEnvironment(target.major)
+        const read = await runTool(argv, { limitMs: DAY_MS, signal, inBackground: true, env })
+        return read.kind === 'done' ? null : read.reason
+      },
+    }
+    const made = await display.during(() => makeNewData(request, clock, signal))
     if (made.kind === 'failed') throw new CtlError(`The rehearsal has failed at ${made.step}: ${made.reason}`)
     for (const { name, tookMs } of made.steps)
       terminal.write(`  ${name.padEnd(12)}${(tookMs / 1000).toFixed(1).padStart(8)} s\n`)

@@ -6,6 +6,7 @@
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseUpgradePointer, type Side, type UpgradeRecord } from '../../upgrade/core/record.ts'
+import { databasesWithoutSubscription } from '../../upgrade/following/following.ts'
 import type { MovingSide } from '../../upgrade/moving/move.ts'
 import { readRecord, type StoredRecord, type Tree } from '../../upgrade/moving/record-store.ts'
 import { sideServer } from '../../upgrade/moving/side-server.ts'
@@ -45,14 +46,18 @@ export async function readUpgradeRecordOf(session: Session, scope: string): Prom
   if (found.value) return found.value
   const { view } = await readGroup(session, scope)
   const pointer = parseUpgradePointer(view.config?.document['upgrade'])
-  // `finishedAt` is `null` while the upgrade is under way, and `of` names the old cluster.
   if (pointer?.finishedAt === null)
     throw new CtlError(`${scope} is the new cluster of an upgrade. Name the old one in this command: ${pointer.of}`)
   return null
 }
 
+/** Whether the cluster has a subscription for each database of the upgrade. */
+export async function isSubscribed({ server }: ClusterSide, { slots }: UpgradeRecord): Promise<boolean> {
+  return (await databasesWithoutSubscription(server, slots)).length === 0
+}
+
 /** @throws {CtlError} when the cluster has no leader */
-export async function openSide(session: Session, scope: string): Promise<ClusterSide> {
+async function openSide(session: Session, scope: string): Promise<ClusterSide> {
   const group = await readGroup(session, scope)
   const server = leaderServer(session, scope, group)
   const [leader] = leaderFirst(group)
@@ -74,24 +79,25 @@ export async function openSide(session: Session, scope: string): Promise<Cluster
   }
 }
 
-/** Connects to the leaders of both clusters, runs `work`, and closes the connections. */
-export async function withSides<T>(
+/** Connects to the leader of a cluster, runs `work`, and closes the connections. */
+export async function withSide<T>(
+  session: Session,
+  scope: string,
+  work: (side: ClusterSide) => Promise<T>,
+): Promise<T> {
+  const side = await openSide(session, scope)
+  return side.server.closeAfter(() => work(side))
+}
+
+/** As `withSide`, for both clusters. */
+export function withSides<T>(
   session: Session,
   scope: string,
   { peer }: UpgradeRecord,
   work: (sides: Readonly<Record<Side, ClusterSide>>) => Promise<T>,
 ): Promise<T> {
-  const oldSide = await openSide(session, scope)
-  try {
-    const newSide = await openSide(session, peer)
-    try {
-      return await work({ old: oldSide, new: newSide })
-    } catch (error) {
-      throw error instanceof ServerRefused ? new CtlError(`The command did not finish: ${error.message}`) : error
-    } finally {
-      newSide.server.close()
-    }
-  } finally {
-    oldSide.server.close()
-  }
+  const both = withSide(session, scope, (old) => withSide(session, peer, (next) => work({ old, new: next })))
+  return both.catch((error: unknown) => {
+    throw error instanceof ServerRefused ? new CtlError(`The command did not finish: ${error.message}`) : error
+  })
 }

@@ -1,14 +1,13 @@
 /**
  * The state of a major upgrade by logical replication, and whether clients can move to the other cluster without losing rows. `upgrade status` prints
- * it, and `switch` and `back` refuse by it.
+ * it, and `switch` and `back` refuse by it. One cluster is *serving* the clients. The other is *waiting*, and subscribes to it.
  */
 
 import type { ClusterView } from '../../cluster/keys/view.ts'
-import { isObject } from '../../cluster/text/json.ts'
+import { isObject, sectionOf } from '../../cluster/text/json.ts'
 import { bytesText } from '../../cluster/text/quantities.ts'
 import { searchPathFunctions } from '../../upgrade/check/stored-expressions.ts'
 import type { Differences } from '../../upgrade/core/differences.ts'
-import type { PathFunction } from '../../upgrade/core/facts.ts'
 import { otherSide, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { hasDifference, lastVerificationText, type Verification } from '../../upgrade/core/verification.ts'
 import { compareSides } from '../../upgrade/following/compare.ts'
@@ -29,7 +28,7 @@ const LAG_MAX_BYTES = 4_000_000
 export interface UpgradeStatus {
   readonly record: UpgradeRecord
   /** The subscriptions of the cluster that has no clients. */
-  readonly followers: readonly SubscriptionState[]
+  readonly subscriptions: readonly SubscriptionState[]
   readonly differences: readonly Differences[]
   readonly verification: Verification | null
   /** Further reasons to believe that the rows of the two clusters differ, such as writes that were not replicated. */
@@ -49,8 +48,8 @@ export interface Waivers {
 
 export interface Obstacle {
   readonly text: string
-  /** The obstacle is temporary: it may pass by itself in a moment. */
-  readonly passes: boolean
+  /** It may go away by itself in a moment, so a cutover waits for that. */
+  readonly isTemporary: boolean
 }
 
 /**
@@ -62,27 +61,23 @@ export async function upgradeStatus(
   sides: { readonly old: ClusterSide; readonly new: ClusterSide },
   agents: readonly string[],
 ): Promise<UpgradeStatus> {
-  // The publisher is the primary of the cluster that has the clients.
-  const [publisher, subscriber] = [sides[record.clients].server, sides[otherSide(record.clients)].server]
-  const promoted = await Promise.all(
-    [sides.old, sides.new].map(async ({ scope, server }) => ((await hasNewLeader(server)) ? [scope] : [])),
-  )
-  const [publisherRouters, subscriberRouters] = [
-    await sides[record.clients].routers(),
-    await sides[otherSide(record.clients)].routers(),
-  ]
-  const mismatchRisks = [...(await localWriteTexts(sides.old, record)), ...(await localWriteTexts(sides.new, record))]
-  for (const database of Object.keys(record.slots))
-    for (const one of await searchPathFunctions(publisher, database))
-      mismatchRisks.push(pathFunctionText(database, one))
+  const [serving, waiting] = [sides[record.clients], sides[otherSide(record.clients)]]
+  const databases = Object.keys(record.slots)
+  const newLeaders: string[] = []
+  for (const { scope, server } of [sides.old, sides.new]) if (await hasNewLeader(server)) newLeaders.push(scope)
+  const [servingRouters, waitingRouters] = [await serving.routers(), await waiting.routers()]
   return {
-    mismatchRisks,
-    verification: await lastVerification([publisher, subscriber]),
-    strandedRouters: publisherRouters.filter((router) => !subscriberRouters.includes(router)),
-    newLeaders: promoted.flat(),
     record,
-    followers: await subscriptionStates(publisher, record.slots),
-    differences: await compareSides(publisher, subscriber, { databases: Object.keys(record.slots), agents }),
+    newLeaders,
+    strandedRouters: servingRouters.filter((router) => !waitingRouters.includes(router)),
+    mismatchRisks: [
+      ...(await localWriteTexts(sides.old, record)),
+      ...(await localWriteTexts(sides.new, record)),
+      ...(await searchPathTexts(serving, databases)),
+    ],
+    verification: await lastVerification([serving.server, waiting.server]),
+    subscriptions: await subscriptionStates(serving.server, record.slots),
+    differences: await compareSides(serving.server, waiting.server, { databases, agents }),
   }
 }
 
@@ -100,51 +95,50 @@ export async function localWriteTexts(
   ]
 }
 
-/** The finding for a function that depends on `search_path`. The apply worker of logical replication runs with an empty one. */
-export function pathFunctionText(database: string, { name, schemas }: PathFunction): string {
-  return `${database}: ${name} needs search_path, and replication runs without it. On both clusters: BEGIN READ WRITE; SET LOCAL ${ALLOW_DDL_SETTING} = on; ALTER FUNCTION ${name} SET search_path = ${schemas}; COMMIT. Then run upgrade verify`
+/** Reports the functions that depend on `search_path`. The apply worker of logical replication runs with an empty one. */
+export async function searchPathTexts({ server }: ClusterSide, databases: readonly string[]): Promise<string[]> {
+  const texts: string[] = []
+  for (const database of databases)
+    for (const { name, schemas } of await searchPathFunctions(server, database))
+      texts.push(
+        `${database}: ${name} needs search_path, and replication runs without it. On both clusters: BEGIN READ WRITE; SET LOCAL ${ALLOW_DDL_SETTING} = on; ALTER FUNCTION ${name} SET search_path = ${schemas}; COMMIT. Then run upgrade verify`,
+      )
+  return texts
 }
 
 export const KNOWN_DIFFERENCE =
   'the last verify found a difference. Repair it and verify again, or add --accept-differences'
 
 /** Returns the reasons why clients cannot move now. The list is empty if they can. */
-export function obstaclesOf(
-  {
-    record,
-    followers: subscriptions,
-    differences,
-    newLeaders,
-    strandedRouters,
-    verification,
-    mismatchRisks,
-  }: UpgradeStatus,
-  { isAfterSwitchover, acceptsDifferences }: Waivers = {},
-): readonly Obstacle[] {
+export function obstaclesOf(status: UpgradeStatus, waivers: Waivers = {}): readonly Obstacle[] {
+  const { record, subscriptions } = status
+  const obstacles: Obstacle[] = []
+  const waitFor = (text: string): void => void obstacles.push({ text, isTemporary: true })
+  const refuse = (text: string): void => void obstacles.push({ text, isTemporary: false })
+
+  if (record.isMoving) waitFor('a move is under way')
+  if (record.isFinished) refuse('the upgrade is finished')
+
   const idle = subscriptions.filter(({ isActive }) => !isActive).map(({ database }) => database)
-  const differenceTexts = [
-    ...differences.map(({ database }) => `${database ?? 'roles'}: the schemas of the two clusters differ`),
-    ...mismatchRisks,
-    ...(hasDifference(verification) ? [KNOWN_DIFFERENCE] : []),
-  ]
-  return [
-    ...(record.isMoving ? [{ text: 'a move is under way', passes: true }] : []),
-    ...(record.isFinished ? [{ text: 'the upgrade is finished', passes: false }] : []),
-    ...(idle.length > 0 ? [{ text: `${idle.join(', ')}: the other cluster is not replicating`, passes: true }] : []),
-    ...subscriptions
-      .filter(({ isActive, lagBytes }) => isActive && (lagBytes ?? 0) > LAG_MAX_BYTES)
-      .map(({ database }) => ({ text: `${database}: the replication lag is too high`, passes: true })),
-    ...(hasLostSlot(subscriptions) ? [{ text: LOST_SLOT, passes: false }] : []),
-    ...strandedRouters.map((router) => ({ text: strandedText(router), passes: true })),
-    ...(acceptsDifferences ? [] : differenceTexts).map((text) => ({ text, passes: false })),
-    ...(isAfterSwitchover ? [] : newLeaders).map((scope) => ({
-      text: `${scope} has a new leader, and rows may be missing. Run upgrade verify, or after a planned switchover add --after-switchover`,
-      passes: false,
-    })),
-  ]
+  if (idle.length > 0) waitFor(`${idle.join(', ')}: the other cluster is not replicating`)
+  for (const { database, isActive, lagBytes } of subscriptions)
+    if (isActive && (lagBytes ?? 0) > LAG_MAX_BYTES) waitFor(`${database}: the replication lag is too high`)
+  if (hasLostSlot(subscriptions)) refuse(LOST_SLOT)
+  for (const router of status.strandedRouters) waitFor(strandedText(router))
+
+  if (!waivers.acceptsDifferences) {
+    for (const { database } of status.differences)
+      refuse(`${database ?? 'roles'}: the schemas of the two clusters differ`)
+    for (const risk of status.mismatchRisks) refuse(risk)
+    if (hasDifference(status.verification)) refuse(KNOWN_DIFFERENCE)
+  }
+  for (const scope of waivers.isAfterSwitchover ? [] : status.newLeaders)
+    refuse(
+      `${scope} has a new leader, and rows may be missing. Run upgrade verify, or after a planned switchover add --after-switchover`,
+    )
+  return obstacles
 }
 
-/** `lagBytes` is `null` for a database whose slot on the publisher is missing or lost. */
 function hasLostSlot(subscriptions: readonly SubscriptionState[]): boolean {
   return subscriptions.some(({ lagBytes }) => lagBytes === null)
 }
@@ -155,47 +149,41 @@ function strandedText(router: string): string {
 
 /** What `upgrade status` prints: each database's lag, the differences in schema, roles and privileges, and the last result of `upgrade verify`. */
 export function statusText(scope: string, status: UpgradeStatus): string {
-  const { record, followers: subscriptions, differences } = status
-  const activeCluster = record.clients === 'old' ? scope : record.peer
-  const other = record.clients === 'old' ? record.peer : scope
-  const lines = [`Clients are on ${activeCluster}${record.isMoving ? ', and wait: they are being moved' : ''}`]
-  for (const { database, isActive, lagBytes } of subscriptions)
-    lines.push(
-      `  ${database}: ${other} ${isActive ? `follows, ${bytesText(lagBytes ?? 0)} behind` : 'does not follow'}`,
-    )
-  lines.push(...differenceLines(differences, activeCluster, other), ...status.mismatchRisks.map((text) => `  ${text}`))
-  const obstacles = obstaclesOf(status)
-  for (const name of status.newLeaders)
-    lines.push(
-      `  ${name} has a new leader: after a failover rows may be missing. Run upgrade verify, or after a planned switchover move with --after-switchover`,
-    )
-  for (const router of status.strandedRouters) lines.push(`  ${strandedText(router)}`)
-  const command = record.clients === 'old' ? 'switch' : 'back'
-  lines.push(
-    obstacles.length === 0 ? `Clients can move: matriarchctl upgrade ${command} ${scope}` : 'Clients cannot move now',
-  )
-  if (hasLostSlot(subscriptions)) lines.push(LOST_SLOT)
-  else if (subscriptions.some(({ isActive }) => !isActive))
-    lines.push(
-      `${activeCluster} keeps ${bytesText(Math.max(...subscriptions.map(({ lagBytes }) => lagBytes ?? 0)))} of WAL for ${other}. After a move, following begins within seconds. Otherwise see the log of PostgreSQL on the leader of ${other}`,
-    )
-  lines.push(lastVerificationText(scope, status.verification))
-  return `${lines.join('\n')}\n`
+  const { record, subscriptions } = status
+  const [serving, waiting] = record.clients === 'old' ? [scope, record.peer] : [record.peer, scope]
+  const command = `matriarchctl upgrade ${record.clients === 'old' ? 'switch' : 'back'} ${scope}`
+  const lagLine = ({ database, isActive, lagBytes }: SubscriptionState): string =>
+    `  ${database}: ${waiting} ${isActive ? `follows, ${bytesText(lagBytes ?? 0)} behind` : 'does not follow'}`
+  const newLeaderLine = (name: string): string =>
+    `  ${name} has a new leader: after a failover rows may be missing. Run upgrade verify, or after a planned switchover move with --after-switchover`
+  return `${[
+    `Clients are on ${serving}${record.isMoving ? ', and wait: they are being moved' : ''}`,
+    ...subscriptions.map(lagLine),
+    ...differenceLines(status.differences, serving, waiting),
+    ...status.mismatchRisks.map((text) => `  ${text}`),
+    ...status.newLeaders.map(newLeaderLine),
+    ...status.strandedRouters.map((router) => `  ${strandedText(router)}`),
+    obstaclesOf(status).length === 0 ? `Clients can move: ${command}` : 'Clients cannot move now',
+    ...replicationAdvice(subscriptions, serving, waiting),
+    lastVerificationText(scope, status.verification),
+  ].join('\n')}\n`
 }
 
-/**
- * Lists the definitions that only one cluster has. `activeCluster` names the cluster that has the clients. `onlyThere` has its definitions, and
- * `onlyHere` those of the `other` cluster.
- */
-export function differenceLines(
-  differences: readonly Differences[],
-  activeCluster: string,
-  other: string,
-): readonly string[] {
+function replicationAdvice(subscriptions: readonly SubscriptionState[], serving: string, waiting: string): string[] {
+  if (hasLostSlot(subscriptions)) return [LOST_SLOT]
+  if (subscriptions.every(({ isActive }) => isActive)) return []
+  const retained = bytesText(Math.max(...subscriptions.map(({ lagBytes }) => lagBytes ?? 0)))
+  return [
+    `${serving} keeps ${retained} of WAL for ${waiting}. After a move, following begins within seconds. Otherwise see the log of PostgreSQL on the leader of ${waiting}`,
+  ]
+}
+
+/** Lists the definitions that only one of the two clusters has. */
+export function differenceLines(differences: readonly Differences[], serving: string, waiting: string): string[] {
   return differences.flatMap(({ database, onlyThere, onlyHere }) => [
     `  ${database ?? 'roles and databases'}: the schemas differ`,
-    ...limitedLines(`only on ${activeCluster}`, onlyThere),
-    ...limitedLines(`only on ${other}`, onlyHere),
+    ...limitedLines(`only on ${serving}`, onlyThere),
+    ...limitedLines(`only on ${waiting}`, onlyHere),
   ])
 }
 
@@ -226,8 +214,7 @@ function limitedLines(where: string, lines: readonly string[]): readonly string[
 
 /** The roles that the agents may log in with: `postgres`, and each user in this member's `postgresql.authentication`. */
 export function agentRoles({ config: { document } }: Session): readonly string[] {
-  const postgresql = isObject(document['postgresql']) ? document['postgresql'] : {}
-  const authentication = isObject(postgresql['authentication']) ? postgresql['authentication'] : {}
+  const authentication = sectionOf(sectionOf(document, 'postgresql'), 'authentication')
   const named = Object.values(authentication).flatMap((user) => (isObject(user) ? [user['username']] : []))
   return ['postgres', ...named.filter((name) => typeof name === 'string')]
 }

@@ -4,7 +4,6 @@
  * it.
  */
 
-import { searchPathFunctions } from '../../upgrade/check/stored-expressions.ts'
 import { otherSide, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import {
   hasPassed,
@@ -16,7 +15,6 @@ import {
   withVerdict,
 } from '../../upgrade/core/verification.ts'
 import { compareSides, sharedTemplates } from '../../upgrade/following/compare.ts'
-import { databasesWithoutSubscription } from '../../upgrade/following/following.ts'
 import { checkIndex, type Index, indexesOf, loadAmcheck } from '../../upgrade/verify/indexes.ts'
 import {
   isFollowerAhead,
@@ -32,8 +30,8 @@ import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { LeaderServer } from './leader-server.ts'
 import { ProgressBar } from './progress-bar.ts'
-import { type ClusterSide, readUpgradeRecordOf, withSides } from './sides.ts'
-import { agentRoles, differenceLines, pathFunctionText } from './status.ts'
+import { type ClusterSide, isSubscribed, readUpgradeRecordOf, withSides } from './sides.ts'
+import { agentRoles, differenceLines, searchPathTexts } from './status.ts'
 
 /**
  * The two clusters of the upgrade: first the `source`, which serves the clients, then the `follower`, which subscribes
@@ -61,9 +59,8 @@ export async function verify(session: Session, scope: string, limitMs: number): 
     throw new CtlError(`verify compares the two clusters of an upgrade, and ${scope} has no second cluster now`)
   if (record.isMoving) throw new CtlError('Clients are being moved: try again in a moment')
   return withSides(session, scope, record, async (both) => {
-    if ((await databasesWithoutSubscription(both.new.server, record.slots)).length > 0)
+    if (!(await isSubscribed(both.new, record)))
       throw new CtlError(`${record.peer} does not follow yet: run upgrade prepare again`)
-    // `record.clients` names the side, old or new, that has the clients now.
     const sides: Sides = [both[record.clients], both[otherSide(record.clients)]]
     const areAlike = await verifyDefinitions(session, record, sides)
     const result = await verifyData(session, record, sides, limitMs)
@@ -83,11 +80,8 @@ async function verifyDefinitions(session: Session, record: UpgradeRecord, [sourc
   session.terminal.write(`Comparing ${follower.scope} with ${source.scope}, which has the clients\n`)
   const databases = Object.keys(record.slots)
   const differences = await compareSides(source.server, follower.server, { databases, agents: agentRoles(session) })
-  const lines = [...differenceLines(differences, source.scope, follower.scope)]
-  // A function that depends on `search_path` is reported too, because the apply worker of logical replication runs with an empty one.
-  for (const database of databases)
-    for (const one of await searchPathFunctions(source.server, database))
-      lines.push(`  ${pathFunctionText(database, one)}`)
+  const lines = differenceLines(differences, source.scope, follower.scope)
+  for (const text of await searchPathTexts(source, databases)) lines.push(`  ${text}`)
   for (const line of lines) session.terminal.write(`${line}\n`)
   return lines.length === 0
 }
@@ -111,10 +105,8 @@ async function verifyData(
     )
   const checks = await listChecks(record, sides)
   const items = checks.flatMap(({ tables, indexes }) => [...tables, ...indexes.flatMap(([, list]) => list)])
-  const bar = new ProgressBar(
-    session,
-    items.reduce((sum, { bytes }) => sum + bytes, 0),
-  )
+  const totalBytes = items.reduce((sum, { bytes }) => sum + bytes, 0)
+  const bar = new ProgressBar(session, totalBytes)
   let result = newVerification(clock.wallMs())
   for (const work of checks) {
     // A session in a template database would keep CREATE DATABASE from using it, so all sessions are closed.

@@ -7,7 +7,6 @@ import type { UpgradeRecord } from '../../upgrade/core/record.ts'
 import { USER_SCHEMA } from '../../upgrade/following/definitions.ts'
 import { type Server, ServerRefused } from '../../upgrade/server.ts'
 import { readGroup } from '../dcs/reading.ts'
-import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { type LeaderServer, leaderServer } from './leader-server.ts'
@@ -24,28 +23,22 @@ export async function warnOfSetup(session: Session, scope: string, { peer }: Upg
 /** Reads how a cluster is set up. `server` is `null` if its leader cannot be queried. */
 async function setupOf(session: Session, scope: string): Promise<Setup> {
   const group = await readGroup(session, scope)
-  const server = await serverSetup(session, scope, group).catch((error: unknown) => {
+  const ask = async (): Promise<Setup['server']> => leaderServer(session, scope, group).closeAfter(serverSetup)
+  const server = await ask().catch((error: unknown) => {
     if (error instanceof ServerRefused || error instanceof CtlError) return null
     throw error
   })
   return { scope, dynamic: group.view.config?.document ?? {}, hasBackups: Boolean(group.settings.backup), server }
 }
 
-async function serverSetup(session: Session, scope: string, group: Group): Promise<Setup['server']> {
-  const server = leaderServer(session, scope, group)
-  try {
-    const archiving = await server.rows(
-      MAINTENANCE_DATABASE,
-      `SELECT 1 WHERE current_setting('archive_mode') <> 'off' AND NOT ${DISCARDS_WAL}`,
-    )
-    const rows = await server.rows(MAINTENANCE_DATABASE, 'SELECT lower(name), sourcefile FROM pg_file_settings')
-    return {
-      archives: archiving.length > 0,
-      parameters: rows.map(([name]) => String(name)),
-      byAlterSystem: rows.filter(([, file]) => file?.endsWith('postgresql.auto.conf')).map(([name]) => String(name)),
-    }
-  } finally {
-    server.close()
+async function serverSetup(server: Server): Promise<Setup['server']> {
+  const archivesWal = `SELECT 1 WHERE current_setting('archive_mode') <> 'off' AND NOT ${DISCARDS_WAL}`
+  const archiving = await server.rows(MAINTENANCE_DATABASE, archivesWal)
+  const rows = await server.rows(MAINTENANCE_DATABASE, 'SELECT lower(name), sourcefile FROM pg_file_settings')
+  return {
+    archives: archiving.length > 0,
+    parameters: rows.map(([name]) => String(name)),
+    byAlterSystem: rows.filter(([, file]) => file?.endsWith('postgresql.auto.conf')).map(([name]) => String(name)),
   }
 }
 

@@ -17,7 +17,7 @@ import { awaitCommits, strictModeText } from '../../recovery/ending.ts'
 import type { Session } from '../../session.ts'
 import { ProgressDisplay } from '../../term/progress-display.ts'
 import { requireYes } from '../../term/prompts.ts'
-import { checkText, checkUpgrade, hasBlockingFinding } from '../check.ts'
+import { requirePassedCheck } from '../check.ts'
 import { leaderServer } from '../leader-server.ts'
 import { awaitPrimary, type InPlaceState, inPlaceText, partnerText, readInPlace, writeInPlace } from './progress.ts'
 
@@ -82,12 +82,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   const { view } = group
   const plan = planInPlace(view, group.settings, options.keep)
   if (plan.kind === 'refused') throw new CtlError(plan.reason)
-  const server = leaderServer(session, scope, group)
-  const checked = await checkUpgrade(session, server, group, { ...options, inPlace: true }).finally(() =>
-    server.close(),
-  )
-  terminal.write(checkText(scope, checked))
-  if (hasBlockingFinding(checked)) throw new CtlError('Nothing was changed')
+  const checked = await requirePassedCheck(session, scope, group, { ...options, inPlace: true })
   // `kept` is the replica that keeps the old data, and the `copied` ones follow the upgraded leader.
   const { leader, kept, copied } = plan
   // The check can take minutes, so the cluster is read again.
