@@ -38,8 +38,7 @@ export async function findLeader(scope: Scope, cluster: Cluster, settings: Setti
 
 /** @throws when the API server does not answer */
 export async function askForReport(scope: Scope, cluster: Cluster, leader: Leader | null): Promise<ReportOutcome> {
-  if (cluster.spec?.standby !== undefined)
-    return { kind: 'refused', reason: 'a standby cluster makes no backups: its source does' }
+  if (cluster.spec?.standby) return { kind: 'refused', reason: 'a standby cluster makes no backups: its source does' }
   if (!leader) return { kind: 'unknown', reason: 'the cluster has no leader' }
   try {
     return parseReport(await leader.agent.backups({ signal: scope.budget.signal, timeoutMs: REPORT_MS }))
