@@ -532,14 +532,13 @@ function rolloutStep(
   { set, stoppedWith }: Foundation,
   members: Members,
   { hold, isConfigPropagating, protects }: PartsOutcome,
-  { restarts, isSettling }: JudgedRestarts,
+  { restarts, awaitsRestartReport }: JudgedRestarts,
 ): RolloutStep {
   if (set.revision === null) return { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
   const { replicas } = set
   const isOrdered = set.wanted?.spec?.podManagementPolicy === 'OrderedReady'
   const facts = { ...members, wanted: instances, replicas, isOrdered, stoppedWith, hold, protects, restarts }
-  // `isSettling`: a member has just restarted, and may not have published yet whether a restart is still pending.
-  return nextStep({ ...facts, isConfigPropagating: isConfigPropagating || isSettling })
+  return nextStep({ ...facts, isConfigPropagating: isConfigPropagating || awaitsRestartReport })
 }
 
 /** Performs the step, and records a restart or a failure in the status. @returns whether it succeeded */

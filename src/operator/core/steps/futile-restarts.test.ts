@@ -13,7 +13,7 @@ function run(waiting: readonly WaitingMember[], stored: readonly RestartRecord[]
   const restarted: string[] = []
   let verdict = judgeRestarts(waiting, stored, { generation, nowMs: 0 })
   for (let nowMs = 0; nowMs < 300_000; nowMs += 2000) {
-    const next = verdict.isSettling ? undefined : nextRestart(verdict.restarts)
+    const next = verdict.awaitsRestartReport ? undefined : nextRestart(verdict.restarts)
     if (next) restarted.push(next.name)
     const records = next ? withRestart(verdict.records, next, { generation, nowMs }) : verdict.records
     verdict = judgeRestarts(waiting, records, { generation, nowMs })

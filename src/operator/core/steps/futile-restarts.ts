@@ -10,7 +10,7 @@ export interface RestartVerdict {
   /** A restart can still help these members. */
   readonly restarts: readonly WaitingMember[]
   /** A member has just restarted, and may not have published yet whether its parameters still wait. */
-  readonly isSettling: boolean
+  readonly awaitsRestartReport: boolean
   /** The message about the first member whose restarts were futile; `null`: there is none. */
   readonly failure: string | null
   /** The records that still matter. */
@@ -50,7 +50,7 @@ export function judgeRestarts(
     futile.some((other) => other === one || (other.isLeader && changesOf(other) === changesOf(one)))
   return {
     restarts: waiting.filter((one) => !isFutile(one)),
-    isSettling: records.some((record) => isFresh(record) && stillWaitingMember(record)),
+    awaitsRestartReport: records.some((record) => isFresh(record) && stillWaitingMember(record)),
     failure: futile[0] ? explanation(futile[0]) : null,
     records,
   }
