@@ -263,7 +263,7 @@ const STANDBY = withRules(
 )
 
 /** Only a restore from a cluster's repository uses these fields. */
-export const CLONE_REPOSITORY = {
+const CLONE_REPOSITORY = {
   uid: textLike(/^[-0-9a-f]{36}$/, 'the metadata.uid of the source'),
   s3_wal_path: textLike(/^s3:\/\/\S+$/, 's3://BUCKET/PATH'),
   s3_endpoint: text,
@@ -282,6 +282,13 @@ const CLONE_FIELDS = {
   ...CLONE_REPOSITORY,
 }
 
+/** Only a clone from an archive uses the fields of a repository. Other clones ignore them, whatever they hold. */
+function withoutUnusedRepository(written: unknown): unknown {
+  const clone = asMap(written as Json)
+  if (clone['cluster'] && (clone['timestamp'] || clone['lsn'] || clone['restorePoint'])) return clone
+  return Object.fromEntries(Object.entries(clone).filter(([key]) => !Object.hasOwn(CLONE_REPOSITORY, key)))
+}
+
 const CLONE = v.pipe(
   withRules(passed(), function* (written) {
     // Ignoring a misspelt `timestamp` would make a clone with other data.
@@ -290,6 +297,7 @@ const CLONE = v.pipe(
     const sources = ['cluster', 'backup'].filter((key) => (written[key] ?? null) !== null)
     if (Object.keys(written).length > 0 && sources.length !== 1) yield ['', 'needs either cluster or backup']
   }) as Schema,
+  converted(withoutUnusedRepository),
   withRules(section(CLONE_FIELDS), function* ({ timestamp, lsn, restorePoint }) {
     if (timestamp && momentMs(timestamp) === null) yield ['timestamp', `is ${timestamp}: there is no such time`]
     if ([timestamp, lsn, restorePoint].filter(Boolean).length > 1)
@@ -387,7 +395,8 @@ export const CLUSTER_SPEC = section(
       replicaPoolerNodePort: NODE_PORT,
       masterServiceAnnotations: textMap,
       replicaServiceAnnotations: textMap,
-      nodeAffinity: passed<NodeAffinity>(),
+      // With `node_readiness_label`, a value that is no map counts as none. Without it, the API server judges the value.
+      nodeAffinity: v.custom<NodeAffinity>(() => true),
       livenessProbe: passed<Probe>(),
       schedulerName: text,
       podPriorityClassName: text,

@@ -3,9 +3,14 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { asKind, objectOf } from '../kubernetes.ts'
+import type { Manifest } from '../manifest/manifest.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
+import { REQUIRED } from '../objects/placement.ts'
 import { statefulSet } from '../objects/stateful-set.ts'
 import { DEFAULT_SETTINGS } from '../settings.ts'
+import { requiredObjectsOf } from '../successor/references.ts'
+import { trialSpecs } from '../successor/trial-pods.ts'
+import type { PodTemplate } from './parts.ts'
 
 const RUNS = { seed: 1, numRuns: 1000 }
 const KEY = { name: 'keys', key: 'id' }
@@ -49,6 +54,60 @@ test('a manifest with any value in any field gives a StatefulSet, or problems th
     return set.spec?.template.spec?.containers[0]?.name === 'postgres'
   })
   fc.assert(property, RUNS)
+})
+
+function manifestWith(fields: JsonObject): Manifest {
+  const outcome = parseManifest({ metadata: { name: 'shop' }, spec: { ...SPEC, ...fields } })
+  assert.ok(outcome.kind === 'manifest', JSON.stringify(outcome))
+  return outcome.manifest
+}
+
+function templateWith(fields: JsonObject, settings = DEFAULT_SETTINGS): PodTemplate {
+  return statefulSet(manifestWith(fields), settings, { replicas: 2, firstConfiguration: '' }).spec?.template ?? {}
+}
+
+test('a clone that reads no archive ignores the fields of one, whatever they hold', () => {
+  const unused = { uid: '', s3_wal_path: 'gs://bucket', s3_force_path_style: 'true' }
+  const paths = Object.keys(unused).map((key) => `spec.clone.${key}`)
+  for (const source of [{ cluster: 'old' }, { cluster: 'old', lsn: null }, { backup: 'old', lsn: '0/1' }])
+    assert.deepEqual(manifestWith({ clone: { ...(source as JsonObject), ...unused } }).ignored, paths)
+  const spec = { ...SPEC, clone: { cluster: 'old', lsn: '0/1', uid: 'x' } }
+  assert.deepEqual(parseManifest({ metadata: { name: 'shop' }, spec }), {
+    kind: 'invalid',
+    problems: [{ key: 'spec.clone.uid', message: 'is x: expected the metadata.uid of the source' }],
+  })
+})
+
+test('node_readiness_label takes the place of an empty node affinity of any type', () => {
+  const settings = { ...DEFAULT_SETTINGS, node_readiness_label: { ready: 'yes' }, node_readiness_label_merge: 'AND' }
+  const nodeSelectorTerms = [{ matchExpressions: [{ key: 'ready', operator: 'In', values: ['yes'] }] }]
+  const emptyTerms: readonly Json[] = [{}, [null], [{ matchExpressions: {} }]]
+  for (const nodeAffinity of ['', [], ...emptyTerms.map((terms) => ({ [REQUIRED]: { nodeSelectorTerms: terms } }))])
+    assert.deepEqual(templateWith({ nodeAffinity }, settings).spec?.affinity?.nodeAffinity, {
+      [REQUIRED]: { nodeSelectorTerms },
+    })
+})
+
+test('a null term of the node affinity is an empty one in a trial pod', () => {
+  const template = templateWith({ nodeAffinity: { [REQUIRED]: { nodeSelectorTerms: [null] } } })
+  const [trial] = trialSpecs('here', { template, before: template, node: 'a', claims: [] })
+  assert.deepEqual(trial?.affinity?.nodeAffinity?.[REQUIRED]?.nodeSelectorTerms, [
+    { matchFields: [{ key: 'metadata.name', operator: 'In', values: ['a'] }] },
+  ])
+})
+
+test('a null source of a projected volume requires no object', () => {
+  const required = (sources: Json) =>
+    requiredObjectsOf(
+      templateWith({ additionalVolumes: [{ name: 'v', mountPath: '/v', volumeSource: { projected: { sources } } }] }),
+    )
+  assert.deepEqual(required([null]), required([]))
+})
+
+test('an init container whose resources are an empty text gets the default ones', () => {
+  const settings = { ...DEFAULT_SETTINGS, default_cpu_request: '100m' }
+  const { spec } = templateWith({ initContainers: [{ name: 'init', image: 'init', resources: '' }] }, settings)
+  assert.deepEqual(spec?.initContainers?.[0]?.resources, { requests: { cpu: '100m' } })
 })
 
 test('a damaged part of a stored status loses no other part', () => {

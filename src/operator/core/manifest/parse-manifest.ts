@@ -1,10 +1,10 @@
 import { isGuarded, unmetDeletionConditions } from '../deletion-guard.ts'
-import { CLONE_REPOSITORY, CLUSTER_NAME, CLUSTER_SPEC, NAME_MAX, type WrittenSpec } from '../kinds/cluster.ts'
+import { CLUSTER_NAME, CLUSTER_SPEC, NAME_MAX } from '../kinds/cluster.ts'
 import { checkSpec } from '../kinds/field.ts'
 import { type AnyObject, type Cluster, isDeleted } from '../kubernetes.ts'
 import { DEFAULT_SETTINGS } from '../settings.ts'
 import { contradictions } from './contradictions.ts'
-import { type ClusterSpec, clusterSpecOf, type ManifestOutcome } from './manifest.ts'
+import { clusterSpecOf, type ManifestOutcome } from './manifest.ts'
 
 /** Reads an object of the kind `postgresql`. An unsuitable value is named with its key and what was expected; nothing is guessed. */
 export function parseManifest(
@@ -34,15 +34,10 @@ export function parseManifest(
       deletionAwaits: unmetDeletionConditions(object as Cluster, settings),
       isGuarded: isGuarded(object as Cluster, settings),
       spec,
-      ignored: [...unknown, ...unusedFields(written, spec)],
+      ignored: [
+        ...unknown,
+        ...(written.connectionPooler?.schema === undefined ? [] : ['spec.connectionPooler.schema']),
+      ],
     },
   }
-}
-
-function unusedFields({ connectionPooler, clone = {} }: WrittenSpec, spec: ClusterSpec): readonly string[] {
-  const ofClone = Object.keys(clone).filter((key) => key in CLONE_REPOSITORY && spec.clone?.kind !== 'archive')
-  return [
-    ...(connectionPooler?.schema === undefined ? [] : ['spec.connectionPooler.schema']),
-    ...ofClone.map((key) => `spec.clone.${key}`),
-  ]
 }

@@ -1,3 +1,5 @@
+import type { Json } from '../../../cluster/text/json.ts'
+import { asMap } from '../kinds/field.ts'
 import type { NodeAffinity, PodSpec, Texts } from '../kinds/parts.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import type { Settings } from '../settings.ts'
@@ -35,10 +37,14 @@ function onReadyNodes(own: NodeAffinity | null, settings: Settings): NodeAffinit
     values: [value],
   }))
   if (ready.length === 0) return own
-  const terms = own?.[REQUIRED]?.nodeSelectorTerms ?? []
+  // The CRD does not check the affinity, so any part of it may have another type.
+  const required = asMap(asMap(own)[REQUIRED])
+  const terms = asList(required['nodeSelectorTerms'])
   const nodeSelectorTerms =
     settings.node_readiness_label_merge === 'AND' && terms.length > 0
-      ? terms.map((term) => ({ ...term, matchExpressions: [...(term.matchExpressions ?? []), ...ready] }))
+      ? terms.map(asMap).map((term) => ({ ...term, matchExpressions: [...asList(term['matchExpressions']), ...ready] }))
       : [...terms, { matchExpressions: ready }]
-  return { ...own, [REQUIRED]: { ...own?.[REQUIRED], nodeSelectorTerms } }
+  return { ...asMap(own), [REQUIRED]: { ...required, nodeSelectorTerms } } as NodeAffinity
 }
+
+const asList = (value: Json | undefined): readonly Json[] => (Array.isArray(value) ? value : [])

@@ -4,7 +4,7 @@
  */
 import { passwordAnnotation } from '../databases/applied-passwords.ts'
 import type { AdditionalVolume } from '../kinds/cluster.ts'
-import { entriesOf } from '../kinds/field.ts'
+import { asMap, entriesOf } from '../kinds/field.ts'
 import type { Container, EnvFromSource, EnvVar, PodTemplate, Texts, Volume, VolumeMount } from '../kinds/parts.ts'
 import { containersOf, fromSecret, objectOf, type StatefulSet } from '../kubernetes.ts'
 import type { Manifest } from '../manifest/manifest.ts'
@@ -81,7 +81,7 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
     // With the first defaults, a container that already runs without a security context gets none. With the newer ones, each container gets a
     // security context and default resources.
     if (!hasNewDefaults) return withSecurity(container, runsWithoutSecurityContext)
-    const resources = withDefaultResources(container.resources ?? {}, settings, 'default')
+    const resources = withDefaultResources(asMap(container.resources), settings, 'default')
     return withSecurity({ ...container, resources }, false)
   }
   const matchLabels = labelsOf(manifest, settings)

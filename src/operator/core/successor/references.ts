@@ -31,7 +31,8 @@ export function requiredObjectsOf(template: PodTemplate): readonly RequiredObjec
     need('ConfigMap', configMapRef)
   }
   const volumes = template.spec?.volumes ?? []
-  for (const volume of [...volumes, ...volumes.flatMap(({ projected }) => projected?.sources ?? [])]) {
+  const projections = volumes.flatMap(({ projected }) => projected?.sources ?? []).filter(Boolean)
+  for (const volume of [...volumes, ...projections]) {
     need('Secret', volume.secret)
     need('ConfigMap', volume.configMap)
     if ('name' in volume) need('PersistentVolumeClaim', volume.persistentVolumeClaim)

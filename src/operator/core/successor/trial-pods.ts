@@ -102,9 +102,9 @@ export function trialSpecs(place: TrialPodKind, plan: TrialPlan): readonly PodSp
   const growth = Object.entries(fullRequests).map(([name, amount]) => [name, amount - shareOf(before, name)] as const)
   const terms = affinityOfTemplate[REQUIRED]?.nodeSelectorTerms ?? []
   const onNode = { key: 'metadata.name', operator: 'In', values: [node] }
-  const nodeSelectorTerms = (terms.length > 0 ? terms : [{}]).map((term: (typeof terms)[number]) => ({
+  const nodeSelectorTerms = (terms.length > 0 ? terms : [{}]).map((term: (typeof terms)[number] | null) => ({
     ...term,
-    matchFields: [...(term.matchFields ?? []), onNode],
+    matchFields: [...(term?.matchFields ?? []), onNode],
   }))
   const spec = specOf(plan, Object.fromEntries(growth.filter(([, amount]) => amount > 0)))
   return [{ ...spec, affinity: { nodeAffinity: { [REQUIRED]: { nodeSelectorTerms } } } }]
