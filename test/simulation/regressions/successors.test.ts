@@ -172,3 +172,31 @@ test('a leader keeps running if the candidate outside the sync key runs an older
   }
   assert.deepEqual((await perform(scenario, { guarded: true })).violations, [])
 })
+
+test('in a pause the candidate of a switchover does not take over without the commits of a leader that is lost', async () => {
+  for (const members of [
+    ['a', 'b'],
+    ['a', 'b', 'c'],
+  ])
+    for (const nosync of [true, false])
+      await assertClean(
+        `lost in a pause, ${members.length} members, nosync ${nosync}`,
+        members,
+        async (stage) => {
+          const { leader, standbys, world } = stage
+          const [candidate = assert.fail()] = standbys
+          candidate.tags = { nosync }
+          await stage.run(12_000)
+          writePause(world, true)
+          await stage.run(6000)
+          const mend = cutReplication(world, [candidate])
+          await stage.run(500)
+          requestSwitchover(world, leader, candidate)
+          await stage.run(300)
+          crashHost(world, leader)
+          mend()
+          await stage.run(45_000)
+        },
+        false,
+      )
+})

@@ -2,7 +2,7 @@ import { actionName } from '../../../cluster/keys/failover-request.ts'
 import { clusterTimeline } from '../../../cluster/keys/history.ts'
 import { isNofailover } from '../../../cluster/keys/tags.ts'
 import { isSystemIdentifier, leaderMember, memberNamed } from '../../../cluster/keys/view.ts'
-import type { OwnFacts } from '../facts/facts.ts'
+import { isSyncActive, type OwnFacts } from '../facts/facts.ts'
 import { behindTimeline } from './race-rules.ts'
 import { info, type Rule, standBack, waitAtMost, waitWithoutEnd, warning } from './rule.ts'
 
@@ -40,11 +40,12 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   {
     name: 'in pause only the candidate of a request takes over',
     prevents: 'A cluster that an operator has paused fails over by itself.',
-    judge({ request, settings, tags, name, view, server }) {
+    judge(facts) {
+      const { request, settings, tags, name, view, server } = facts
       // A member with `nofailover` is left to the later rules, so that it does not lead as a standby even if the request names it.
       if (!request || !settings.paused || isNofailover(tags)) return null
       const { candidate } = request
-      if (candidate === name) return { verdict: 'lead' }
+      if (candidate === name) return mustProveCommits(facts) ? null : { verdict: 'lead' }
       if (candidate === null || memberNamed(view, candidate) || server.kind !== 'primary')
         return standBack(`it leaves the lock to ${candidate ?? 'an operator'}`)
       // The candidate is gone and this member is still a primary, so it withdraws the request, and a later rule lets it keep its role.
@@ -91,6 +92,16 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   {
     name: 'in pause no standby takes over',
     prevents: 'A cluster that an operator has paused fails over by itself.',
-    judge: ({ settings }) => (settings.paused ? standBack('the cluster is paused') : null),
+    judge: (facts) => (facts.settings.paused && !mustProveCommits(facts) ? standBack('the cluster is paused') : null),
   },
 ]
+
+/**
+ * A switchover accepts no loss of synchronously acknowledged commits. So unless the old leader has shut down cleanly,
+ * its candidate enters the race even in a pause.
+ */
+function mustProveCommits(facts: OwnFacts): boolean {
+  const { request, name, server, view } = facts
+  const isCandidate = server.kind === 'standby' && request?.candidate === name && request.leader !== null
+  return isCandidate && isSyncActive(facts) && view.status.shutdownLsn === undefined
+}
