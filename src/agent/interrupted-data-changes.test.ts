@@ -101,7 +101,7 @@ function agent(postgresql: Partial<PostgresqlConfig> = {}) {
   const query = async (sql: string) => ({ kind: 'rows', rows: sql.includes('AS place') ? [{ place: SPACE }] : [] })
   const base = {
     ...context,
-    note: () => new UnfinishedWorkMarker(DATA, []),
+    unfinishedMarker: () => new UnfinishedWorkMarker(DATA, []),
     connector: { connection: () => ({ query, close: nothing }) },
     passwordFile: { withTemporaryFile: (_: unknown, use: (env: object) => unknown) => use({}) },
     server: { isAlive: () => false, setRole: nothing, setState: nothing },
@@ -210,7 +210,7 @@ test('after an interrupted rewind, PostgreSQL is never started on half-rewound d
 
 test('if moving half-rewound data aside is interrupted, the data are not lost and PostgreSQL is not started on them', () =>
   interruptEverywhere({
-    prepare: () => onThreeDisks().then(() => agent().note().write({ kind: 'rewind', fingerprint: '', timeline: 2 })),
+    prepare: () => onThreeDisks().then(() => agent().unfinishedMarker().write({ kind: 'rewind', fingerprint: '', timeline: 2 })),
     run: async () => /moved aside/.test((await agent().guard.startForbidden(true)) ?? ''),
     async check(_, hadError) {
       assert.equal(await started(), 'nothing')

@@ -3,7 +3,7 @@
  * end of its recovery.
  *
  * Invariants:
- * - The marker of unfinished work (`note()`, see unfinished-work.ts) stays with such a database until its setup has succeeded, and until then only
+ * - The marker of unfinished work (unfinished-work.ts) stays with such a database until its setup has succeeded, and until then only
  *   the agent that has made the database may start it.
  * - Only that agent deletes the database, and only if initdb has made it.
  */
@@ -17,12 +17,12 @@ import type { CopyWork } from './unfinished-work.ts'
 
 /** The marker of the database that this agent's own bootstrap has made. */
 export class BootstrapMarker {
-  readonly #context: Pick<Context, 'config' | 'note' | 'log'>
+  readonly #context: Pick<Context, 'config' | 'unfinishedMarker' | 'log'>
   /** The database that this agent has made. `work` is the content of its marker, in which `control` identifies its control file. */
   #ownDatabase: { readonly work: CopyWork; readonly isByInitdb: boolean } | null = null
   #isSettingUp = false
 
-  constructor(context: Pick<Context, 'config' | 'note' | 'log'>) {
+  constructor(context: Pick<Context, 'config' | 'unfinishedMarker' | 'log'>) {
     this.#context = context
   }
 
@@ -35,20 +35,20 @@ export class BootstrapMarker {
    * @throws if the marker cannot be written
    */
   async beginSetup(isByInitdb: boolean): Promise<void> {
-    const { config, note } = this.#context
+    const { config, unfinishedMarker } = this.#context
     const control = await controlIdentity(config().postgresql.dataDir)
     const work = { kind: 'copy', by: 'bootstrap', awaitsSetup: true, ...(control === null ? {} : { control }) } as const
-    await note().write(work)
+    await unfinishedMarker().write(work)
     this.#ownDatabase = { work, isByInitdb }
     this.#isSettingUp = true
   }
 
   /** Removes the marker. @returns false if that failed, in which case the cluster must not open */
   async endSetup(): Promise<boolean> {
-    const { log, note } = this.#context
+    const { log, unfinishedMarker } = this.#context
     this.#isSettingUp = false
     try {
-      await note().remove()
+      await unfinishedMarker().remove()
       return true
     } catch (error) {
       log.error(`The bootstrap fails, because its marker cannot be removed: ${errorText(error)}`)
@@ -61,7 +61,7 @@ export class BootstrapMarker {
    * been replaced since, and no server runs on them. Otherwise they stay, with the marker that keeps them from being started.
    */
   async abandon(isRunning: boolean): Promise<void> {
-    const { config, log, note } = this.#context
+    const { config, log, unfinishedMarker } = this.#context
     const { dataDir } = config().postgresql
     const made = this.#ownDatabase
     this.#ownDatabase = null
@@ -69,10 +69,10 @@ export class BootstrapMarker {
     if (!made || (await inspectDataDirectory(dataDir)).kind === 'empty') return
     try {
       // A bootstrap can also fail after its setup has removed the marker, so the marker is written again.
-      await note().write(made.work)
+      await unfinishedMarker().write(made.work)
       const isOwn = made.work.control === (await controlIdentity(dataDir))
       if (made.isByInitdb && isOwn && !isRunning && (await this.#deleteInitdbFiles(dataDir)))
-        return await note().remove()
+        return await unfinishedMarker().remove()
     } catch (error) {
       log.error(`The data in ${dataDir} could not be cleared away: ${errorText(error)}`)
     }

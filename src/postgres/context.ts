@@ -44,7 +44,7 @@ export interface Context extends Pick<ContextOptions, 'agent' | 'extensionDir'> 
   readonly connector: SqlConnector
   readonly passwordFile: PasswordFile
   /** The marker file that records unfinished work on the configured data directory, such as a copy or a rewind, so that a crash cannot hide it. */
-  readonly note: () => UnfinishedWorkMarker
+  readonly unfinishedMarker: () => UnfinishedWorkMarker
   /** The umask that the agent was started with: for files outside the data directory. */
   readonly originalUmask: number
 }
@@ -80,7 +80,7 @@ export function createContext({ config, clock, log, problems, notify, agent, ext
     }),
     passwordFile: new PasswordFile(config, log),
     // These places take the marker if the parent of the data directory is read-only. A container can lose them at a restart.
-    note: () =>
+    unfinishedMarker: () =>
       new UnfinishedWorkMarker(config().postgresql.dataDir, [config().postgresql.configDir, ...home(), '/var/tmp']),
     originalUmask: process.umask(),
   }

@@ -28,14 +28,14 @@ const RECOVERY_FILES = ['standby.signal', 'recovery.signal', 'recovery.conf'] as
 
 /** Reads what this member's data directory says without a running server, and removes it or moves it aside. */
 export class LocalDataDirectory implements DataDirectory {
-  readonly #context: Pick<Context, 'config' | 'commands' | 'log' | 'note' | 'problems'>
+  readonly #context: Pick<Context, 'config' | 'commands' | 'log' | 'unfinishedMarker' | 'problems'>
   readonly #server: WatchedServer
   #systemIdentifier: string | null = null
   /** Awaited before a removal or a rewind, which deletes the replication slots too. */
   readonly beforeSlotsAreLost: () => Promise<void>
 
   constructor(
-    context: Pick<Context, 'config' | 'commands' | 'log' | 'note' | 'problems'>,
+    context: Pick<Context, 'config' | 'commands' | 'log' | 'unfinishedMarker' | 'problems'>,
     server: WatchedServer,
     beforeSlotsAreLost: () => Promise<void>,
   ) {
@@ -100,15 +100,15 @@ export class LocalDataDirectory implements DataDirectory {
   }
 
   /**
-   * Deletes the data. `note()` is the marker file of unfinished work. It first marks the directory as an unfinished copy, so that after a kill the
-   * next agent deletes the rest instead of using it.
+   * Deletes the data. It first marks the directory as an unfinished copy, so that after a kill the next agent deletes
+   * the rest instead of using it.
    */
   async remove(): Promise<void> {
-    const { log, note, problems } = this.#context
+    const { log, unfinishedMarker, problems } = this.#context
     await this.beforeSlotsAreLost()
     this.#server.setRole('uninitialized')
     this.forgetSystemIdentifier()
-    await note()
+    await unfinishedMarker()
       .write({ kind: 'copy' })
       .catch((error: unknown) => log.warning(errorText(error)))
     await removeDataDirectory(this.path, log).catch((error: unknown) => {
@@ -116,16 +116,16 @@ export class LocalDataDirectory implements DataDirectory {
       problems.report('cannot_copy', { headline, detail: errorText(error), reasons: ['old_data_immovable'] })
       throw error
     })
-    await note().remove()
+    await unfinishedMarker().remove()
   }
 
   /** Moves the data to another name instead of deleting them, unless the server runs. A failure is only logged. */
   async moveAside(): Promise<void> {
     this.forgetSystemIdentifier()
-    const { log, note } = this.#context
+    const { log, unfinishedMarker } = this.#context
     if (this.#server.isAlive()) return
     await moveDataDirectoryAside(this.path, log).then(
-      () => note().remove(),
+      () => unfinishedMarker().remove(),
       (error: unknown) => log.error(`The data in ${this.path} could not be moved aside: ${errorText(error)}`),
     )
   }

@@ -147,3 +147,13 @@ export async function inspectDataDirectory(dataDir: string): Promise<DataDirecto
     return errorCode(error) === 'ENOENT' ? { kind: 'empty' } : { kind: 'inaccessible', reason: errorText(error) }
   }
 }
+
+/** Returns those of the directories that are empty or missing now. */
+export async function unusedDirectories(places: readonly string[]): Promise<string[]> {
+  const free: string[] = []
+  for (const place of places) {
+    const entries = await entriesOf(place).catch(() => null)
+    if (entries?.length === 0) free.push(place)
+  }
+  return free
+}

@@ -6,12 +6,12 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { whileMeasuring } from '../pg-tools/measuring.ts'
-import { unusedDirectories } from './clone/outside-places.ts'
 import type { Context } from './context.ts'
 import { peekClusterState, peekSystemIdentifier, peekUpdateTime } from './control-data.ts'
 import { judgeDataOrigin, type MarkedFacts, type MarkerWriter, type OriginFacts } from './core/start-verdict.ts'
 import { errorCode, exists, inspectDataDirectory, readText } from './files.ts'
 import { type CopyWork, type Marker, rewindState, type UnfinishedWork } from './unfinished-work.ts'
+import { unusedDirectories } from './files.ts'
 
 interface ControlFile {
   /** Identifies this very file. `null`: the file system keeps no creation time, and an inode number alone is soon used again. */
@@ -121,19 +121,19 @@ async function wasStartedByHand(dataDir: string, sinceMs: number): Promise<boole
  * the script's remains, and may try again even without a leader.
  */
 export async function withUnfinishedMarker<T>(
-  { clock, config, note }: Pick<Context, 'clock' | 'config' | 'note'>,
+  { clock, config, unfinishedMarker }: Pick<Context, 'clock' | 'config' | 'unfinishedMarker'>,
   work: CopyWork,
   script: () => Promise<T>,
 ): Promise<T> {
   const { dataDir } = config().postgresql
-  await note().write(work)
+  await unfinishedMarker().write(work)
   // A control file that existed before the script ran belongs to an earlier database, so it is not recorded.
   let recordedIdentity = (await controlFile(dataDir))?.identity
   let writing = Promise.resolve()
   const record = async (): Promise<void> => {
     const control = (await controlFile(dataDir))?.identity
     if (!control || control === recordedIdentity) return
-    await note().write({ ...work, control })
+    await unfinishedMarker().write({ ...work, control })
     recordedIdentity = control
   }
   // The writes are queued and the last is awaited, so that none brings back a marker that was removed.

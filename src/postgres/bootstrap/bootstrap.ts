@@ -27,6 +27,7 @@ import { runInitdb } from './initdb.ts'
 import { bootstrapRefusal } from './refusal.ts'
 import { type PasswordEncoder, type RoleStatements, replicaUserStatements, superuserStatements } from './roles.ts'
 import { isHashed, knownSecret, md5Secret, scramSecret } from './scram.ts'
+import { withoutSecrets } from '../connection/conninfo.ts'
 
 interface BootstrapParts extends Context {
   readonly server: WatchedServer
@@ -244,10 +245,9 @@ export class ClusterBootstrap implements Bootstrap {
     const command = config.bootstrap?.postBootstrap
     if (!command) return true
     const keywords = sql.superuserKeywords
-    const { password: _password, sslpassword: _sslpassword, ...withoutSecrets } = keywords
     const words = commandWords('post_bootstrap', command, log)
     if (!words) return false
-    const argv = [...words, printConninfo(withoutSecrets, files.majorVersion)]
+    const argv = [...words, printConninfo(withoutSecrets(keywords), files.majorVersion)]
     const withHost = { ...keywords, host: keywords['host'] || 'localhost' }
     const script = passwordFile.withTemporaryFile(withHost, (env) =>
       commands.run(argv, { env: { PGOPTIONS: SCRIPT_OPTIONS, ...env }, inheritOutput: true, signal }),

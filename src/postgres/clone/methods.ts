@@ -2,6 +2,15 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import type { CopyRequest } from '../../ports/postgres-data.ts'
+import type { Context } from '../context.ts'
+import { WatchedServer } from '../processes/watched-server.ts'
+import { LocalDataDirectory } from '../data-directory.ts'
+import { ConfigurationFiles } from '../configuration/configuration-files.ts'
+import type { ConnectionKeywords } from '../connection/conninfo.ts'
+import type { Upstream } from '../../ports/upstream.ts'
+import { BackupProgress } from './progress.ts'
+import { inspectDataDirectory } from '../files.ts'
+import { removeDataDirectory } from '../data-change/remove.ts'
 
 /** Names of the replica methods to try, in order (spec postgres.md 5.2). A remote source has its own list. */
 export function methodNames(config: Config, { basebackupOnly, methods, source }: CopyRequest): readonly string[] {
@@ -37,4 +46,37 @@ export function methodArguments(section: JsonObject, config: Config, conninfo: s
   const { no_params, no_leader: _leader, keep_data: _keep, ...bare } = options
   const passed = isTruthy(no_params) ? bare : { ...options, ...automatic }
   return Object.entries(passed).map(([key, value]) => `--${key}=${textForm(value)}`)
+}
+
+export interface CopyParts extends Context {
+  readonly server: WatchedServer
+  readonly dataDirectory: LocalDataDirectory
+  readonly files: ConfigurationFiles
+}
+
+export const COPY_MARKER = { kind: 'copy', by: 'replica method' } as const
+
+/** What every replica method is given for one copy. */
+export interface CopyJob {
+  readonly parts: CopyParts
+  readonly config: Config
+  /** `null`: there is no source. */
+  readonly keywords: ConnectionKeywords | null
+  readonly env: Readonly<Record<string, string>>
+  readonly upstream: Upstream | null
+  /** The system identifier of the cluster; `null`: it is not known. */
+  readonly systemIdentifier: string | null
+  readonly progress: BackupProgress
+  /** Deletes the old data after the method has filled the disk. @returns what to add to the text of its failure */
+  makeRoom(method: string): Promise<string>
+}
+
+/** `unusable`: the method cannot be run at all, and the failure of the one before it is the one to report. */
+export type MethodResult = 'done' | 'unusable' | { readonly failure: string }
+
+export async function emptyDataDirectory({ parts, config }: CopyJob): Promise<void> {
+  const { dataDir } = config.postgresql
+  if ((await inspectDataDirectory(dataDir)).kind === 'empty') return
+  parts.server.setRole('uninitialized')
+  await removeDataDirectory(dataDir, parts.log)
 }

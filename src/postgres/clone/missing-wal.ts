@@ -11,7 +11,7 @@ import { configuredValue } from '../configuration/checks/binary-facts.ts'
 import { askUpstream } from '../connection/ask-upstream.ts'
 import { SENDS_WAL } from '../connection/connection.ts'
 import { upstreamKeywords } from '../connection/credentials.ts'
-import { failureText, nullableText, queryOnce } from '../connection/sql.ts'
+import { failureText, nullableText } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { spansFrom } from '../diverged/fork.ts'
@@ -19,6 +19,7 @@ import { type LocalWal, readLocalWal } from '../diverged/local-wal.ts'
 import { dataDirectoryModes, errorText, exists, readText, syncDirectory } from '../files.ts'
 import { fetchFromArchive } from '../restore-command/fetch.ts'
 import { UpstreamQueries } from '../rewind/source.ts'
+import { askAsStandby } from '../connection/ask-upstream.ts'
 
 /*
  * A standby that needs WAL which no longer exists can never catch up, and needs a new copy. That is costly, so WAL counts as missing only if each
@@ -72,8 +73,7 @@ async function search(
   const delay = await configuredValue('recovery_min_apply_delay', config(), commands, signal)
   if (!wal || !control?.redoLsn || restoreCommand === null || delay === null)
     return { kind: 'unknown', reason: 'its control file or its configuration cannot be read' }
-  // A running standby needs the WAL from `end`, where its own ends. For a starting one `end` is `null`, and it needs the first segment that pg_wal
-  // lacks after the start of its recovery.
+  // A starting standby has no known end of its WAL. It needs the first segment of its recovery that pg_wal lacks.
   const from = end ?? firstAbsent(wal, ancestry, (await backupStart(dataDirectory.path)) ?? control.redoLsn)
   // The record that replay waits for may begin in one segment and end in the next, so both are searched for.
   for (const at of [from, lsn(from + wal.segmentBytes)]) {
@@ -85,7 +85,6 @@ async function search(
       // The archive has delivered the first segment, and nothing shows that the second is missing, so the standby can go on.
       if (at !== from) return { kind: 'archived' }
       // The WAL receiver asks for the timeline that replay is on, which may end within the segment.
-      // `timeline` is the one at `from`, and `fork` is the position at which the segment's newer timeline begins.
       const spans = spansFrom(ancestry, from)
       const timeline = spans[0]?.timeline ?? segment.timeline
       const fork = spans.find((span) => span.timeline === segment.timeline)?.from
@@ -94,14 +93,12 @@ async function search(
       const olderAnswer = await askForSegment({ ...segment, timeline })
       if (typeof olderAnswer !== 'string') return olderAnswer
       const bytes = wal.segmentBytes
-      // `name` is the standby's own file in which its WAL ends.
       const last = spansFrom(ancestry, lsn(end - 1))[0]?.timeline ?? timeline
-      const name = segmentName(timelineHex(last), Math.floor((end - 1) / bytes), bytes)
-      const failure = await fetchForkSegment(parts, leader, { ...segment, fork, bytes, own: { name, end } }, signal)
+      const own = { name: segmentName(timelineHex(last), Math.floor((end - 1) / bytes), bytes), end }
+      const failure = await fetchForkSegment(parts, leader, { ...segment, fork, bytes, own }, signal)
       return failure === null ? { kind: 'archived' } : { kind: 'unknown', reason: `${olderAnswer}, and ${failure}` }
     }
     const archive = restoreCommand === '' ? null : await askArchive(parts, restoreCommand, leader, segment, signal)
-    // `true`: the archive has the segment. Otherwise `archive` says why it may have the segment after all, or is `null` if it does not.
     if (archive === true) continue
     // An upper bound for the WAL that this standby has in pg_wal.
     const bound = {
@@ -161,8 +158,7 @@ async function askSources(
     const name = upstreamName(source)
     const keywords = upstreamKeywords(source, config.postgresql.replication, config)
     if (!keywords) return { kind: 'unknown', reason: `${name} has no address` }
-    const session = { connect_timeout: '3', ...keywords, replication: 'true' }
-    const answer = await queryOnce(parts, session, { sql, limitMs: ANSWER_LIMIT_MS }, signal)
+    const answer = await askAsStandby(parts, keywords, sql, signal, ANSWER_LIMIT_MS)
     if (answer.kind === 'rows') return { kind: 'unknown', reason: `timeline ${timeline} of ${name} has ended` }
     // The agent closes the connection at the first WAL data, so a success looks like a lost connection with this reason.
     if (answer.kind === 'unreachable' && answer.reason === SENDS_WAL) return { kind: 'offered', by: name }

@@ -9,9 +9,10 @@ import type { Context } from '../context.ts'
 import { renameAside } from '../data-change/move-aside.ts'
 import { removeSynced } from '../data-change/remove.ts'
 import { recordedWalLinkTarget } from '../data-change/wal-link.ts'
-import { entriesOf, errorText } from '../files.ts'
+import { errorText } from '../files.ts'
 import { processIds } from '../processes/process-table.ts'
 import { newWalDirectoryPath } from '../wal/wal-place.ts'
+import { unusedDirectories } from '../files.ts'
 
 /*
  * A "place" is a tablespace or WAL directory outside the data directory. pg_basebackup writes tablespaces first, to the paths that they have at the
@@ -34,29 +35,29 @@ export function walDirectoryOf(args: readonly string[]): string | null {
   return option === undefined ? null : normalize(option.slice(option.indexOf('=') + 1))
 }
 
-/** Where a copy will put the tablespaces of its source. The list is empty if none of the agent's users may query the source for them. */
-export async function tablespaceDirectories(
+
+/**
+ * Sets leftover WAL and tablespace directories aside, because pg_basebackup with these `args` needs them empty. The
+ * tablespaces are left out if none of the agent's users may query the source for them.
+ * @returns the directories outside the data directory that only this copy writes to
+ */
+export async function prepareOutsideDirectories(
   context: Context,
   upstream: Upstream | null,
   args: readonly string[],
   signal: AbortSignal,
-): Promise<string[]> {
+): Promise<readonly string[]> {
+  const wal = walDirectoryOf(args)
+  if (wal !== null) await setOldWalAside(wal, context.log)
   const mappedPaths = new Map(args.flatMap(mappingOf))
   const rows = (await askUpstream(context, upstream, { sql: TABLESPACES }, signal)) ?? []
-  return rows.flatMap(({ place }) =>
+  const tablespaces = rows.flatMap(({ place }) =>
     typeof place === 'string' && place.startsWith('/') ? [mappedPaths.get(place) ?? place] : [],
   )
+  for (const place of tablespaces) await setOldTablespaceAside(context, upstream, place, signal)
+  return unusedDirectories([...tablespaces, ...(wal === null ? [] : [wal])])
 }
 
-/** Returns those of the directories that are empty or missing now. */
-export async function unusedDirectories(places: readonly string[]): Promise<string[]> {
-  const free: string[] = []
-  for (const place of places) {
-    const entries = await entriesOf(place).catch(() => null)
-    if (entries?.length === 0) free.push(place)
-  }
-  return free
-}
 
 /** `--tablespace-mapping=OLD=NEW`; a `=` within a path is written `\=`. */
 function mappingOf(arg: string): [string, string][] {

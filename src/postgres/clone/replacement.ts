@@ -8,13 +8,10 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { askUpstream } from '../connection/ask-upstream.ts'
 import { upstreamKeywords } from '../connection/credentials.ts'
-import { queryOnce, type SqlRow } from '../connection/sql.ts'
-import type { Context } from '../context.ts'
+import type { SqlRow } from '../connection/sql.ts'
 import { fateByFreeSpace, worthOf } from '../core/old-data-fate.ts'
-import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText } from '../files.ts'
 import { examineMarked } from '../marked-data.ts'
-import type { WatchedServer } from '../processes/watched-server.ts'
 import { UpstreamQueries } from '../rewind/source.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
@@ -22,8 +19,8 @@ import { baseBackup } from './base-backup.ts'
 import { hasWalUpTo, type LeaderPosition, readLeaderPosition, recordLeaderPosition } from './leader-position.ts'
 import { keepsData, methodNames, methodSection } from './methods.ts'
 import { type Deletion, deleteReplacedData, oldDirectories, setDataAside, whyOldDataCannotStay } from './old-data.ts'
-
-type Parts = Context & { readonly server: WatchedServer; readonly dataDirectory: LocalDataDirectory }
+import type { CopyParts } from './methods.ts'
+import { askAsStandby } from '../connection/ask-upstream.ts'
 
 const ANSWER_LIMIT_MS = 3000
 /** How long a refused copy is reported as `cannot_copy`. The member keeps running with its old data, so nothing else would clear that problem. */
@@ -47,7 +44,7 @@ export interface FormerData {
  * copy of some commits, and stay until the DBA deletes them.
  */
 export class OldDataKeeper {
-  readonly #parts: Parts
+  readonly #parts: CopyParts
   /**
    * The old data may be deleted only on the evidence of a server query that was made after this time; `null`: no old data are waiting to be deleted.
    */
@@ -56,7 +53,7 @@ export class OldDataKeeper {
   /** The paths of replaced data that may have commits which the leader lacks. The leader is not asked about them again. */
   readonly #aheadOfLeader = new Set<string>()
 
-  constructor(parts: Parts) {
+  constructor(parts: CopyParts) {
     this.#parts = parts
     this.#oldDataWaitSince = parts.clock.now()
   }
@@ -79,32 +76,30 @@ export class OldDataKeeper {
   }
 
   async #decideFate(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
-    const { config, dataDirectory, log, note } = this.#parts
+    const { config, dataDirectory, log, unfinishedMarker } = this.#parts
     if ((await dataDirectory.inspect()).kind !== 'present') return { kind: 'overwritten' }
     const own = await dataDirectory.systemIdentifier(signal)
     const sourceSystem = await this.#sourceIdentifier(request, signal)
-    const marker = await note().marker()
+    const marker = await unfinishedMarker().marker()
     const marked = marker?.work.kind === 'copy' ? await examineMarked(dataDirectory.path, marker, false) : null
     const [method = 'basebackup'] = methodNames(config(), request)
-    // `worth` says what losing the old data would cost, and `obstacle` why there is no room to keep them during the copy.
     const worth = worthOf({
       // The marker of a copy counts unless the directory has a database that may not be that copy's, such as one that a DBA put there.
       isUnfinishedCopy: marked !== null && (marked.content !== 'database' || marked.origin === 'marked'),
       own,
       source: sourceSystem,
       mayHoldRealData: request.mayHoldRealData,
-      // The replica method has `keep_data`, and so works on the old data in place.
       isInputOfMethod: keepsData(methodSection(config(), method)),
     })
     if (worth === 'disposable') return { kind: 'overwritten' }
-    const obstacle = await whyOldDataCannotStay(
+    const lackOfRoom = await whyOldDataCannotStay(
       dataDirectory.path,
       await this.#queryNumber(request, SIZE, signal),
       signal,
     )
-    const fate = fateByFreeSpace(worth, obstacle)
-    if (obstacle === null || fate.kind === 'refused') return fate
-    log.warning(`The old data cannot be kept during the copy: ${obstacle}`)
+    const fate = fateByFreeSpace(worth, lackOfRoom)
+    if (lackOfRoom === null || fate.kind === 'refused') return fate
+    log.warning(`The old data cannot be kept during the copy: ${lackOfRoom}`)
     const failure = method === 'basebackup' ? await this.#trialBackup(request, signal) : null
     return failure === null ? { kind: 'overwritten' } : { kind: 'refused', reason: failure }
   }
@@ -118,8 +113,7 @@ export class OldDataKeeper {
     const config = this.#parts.config()
     const keywords = upstreamKeywords(source, config.postgresql.replication, config)
     if (!keywords) return null
-    const session = { connect_timeout: '3', ...keywords, replication: 'true' }
-    const answer = await queryOnce(this.#parts, session, { sql: 'IDENTIFY_SYSTEM', limitMs: ANSWER_LIMIT_MS }, signal)
+    const answer = await askAsStandby(this.#parts, keywords, 'IDENTIFY_SYSTEM', signal)
     return (answer.kind === 'rows' && answer.rows[0]) || null
   }
 
@@ -232,7 +226,7 @@ export class OldDataKeeper {
 
   /** Renames the stopped server's data directory. Data that are wanted as `replaced` are `kept` if the leader's position cannot be recorded. */
   async setAside(wanted: 'replaced' | 'kept', leader: Upstream | null, signal: AbortSignal): Promise<void> {
-    const { clock, dataDirectory, log, note, problems, server } = this.#parts
+    const { clock, dataDirectory, log, unfinishedMarker, problems, server } = this.#parts
     if (server.isAlive()) throw new Error('the old data cannot be set aside: PostgreSQL is still running')
     await dataDirectory.beforeSlotsAreLost()
     const kind = wanted === 'kept' ? wanted : await this.#recordLeaderPosition(leader, signal)
@@ -245,7 +239,7 @@ export class OldDataKeeper {
     dataDirectory.forgetSystemIdentifier()
     server.setRole('uninitialized')
     problems.report('cannot_start', null)
-    await note().remove()
+    await unfinishedMarker().remove()
     if (kind === 'replaced') log.info(`The old data are in ${moved} until the new copy streams`)
     else log.warning(`The old data may be the only copy of some commits: they stay in ${moved} until you delete them`)
   }

@@ -49,7 +49,7 @@ import { printAccessFile, settingsIn } from './files/layout.ts'
 import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './files/main-file.ts'
 import { ManagedFiles } from './files/managed-files.ts'
 import { StandbyNamesFile } from './files/standby-names-file.ts'
-import { type ConfigurationState, newConfigurationState } from './state.ts'
+import { ConfigurationState } from './state.ts'
 import { planRecoveryStart } from './wanted/control-file-minima.ts'
 import { type RecoverySettings, recoverySettingsFor } from './wanted/following.ts'
 import { type Parameters, parametersFrom, valueOf, withParameters } from './wanted/parameters.ts'
@@ -99,7 +99,8 @@ export interface RunningParts extends Context {
  * 5. `state.written`: what the agent last wrote to postgresql.conf.
  */
 export class ConfigurationFiles {
-  readonly state: ConfigurationState = newConfigurationState()
+  readonly state = new ConfigurationState()
+  #inForce: WantedParameters | null = null
   readonly #parts: ConfigurationParts
   readonly #binary: BinaryFacts
   /** Remembers the text that the agent last wrote to each file. */
@@ -190,21 +191,20 @@ export class ConfigurationFiles {
     const replaced: Record<string, string | null> = {}
     for (const [name, { value, accepted }] of this.state.refusedValues) {
       if (valueOf(parameters, name) === value) replaced[name] = accepted
-      else this.state.forgetRefusedValue(name)
+      else this.state.refusedValues.delete(name)
     }
     return Object.keys(replaced).length === 0 ? parameters : withParameters(parameters, replaced)
   }
 
   /** The parameters that the server runs with or will start with. A changed configuration shows here only after `recompute` or a start. */
   get inForce(): WantedParameters {
-    return this.state.effective ?? this.recompute()
+    return this.#inForce ?? this.recompute()
   }
 
   /** Puts the parameters in force that follow from the present configuration and role. */
   recompute(): WantedParameters {
-    const computed = this.computeParameters()
-    this.state.putInForce(computed)
-    return computed
+    this.#inForce = this.computeParameters()
+    return this.#inForce
   }
 
   get pendingRestart(): PendingRestart {
@@ -233,11 +233,11 @@ export class ConfigurationFiles {
     return reason
   }
 
-  /** The parameters in force, with only `synchronous_standby_names` and `synchronized_standby_slots` recomputed from `syncNames`. */
-  withSyncNames(): WantedParameters {
+  /** Recomputes only `synchronous_standby_names` and `synchronized_standby_slots` of the parameters in force. */
+  updateSyncNamesInForce(): void {
     const { parameters } = this.computeParameters()
     const changes = [SYNC_NAMES, STANDBY_SLOTS].map((name) => [name, valueOf(parameters, name) ?? null] as const)
-    return { ...this.inForce, parameters: withParameters(this.inForce.parameters, Object.fromEntries(changes)) }
+    this.#inForce = { ...this.inForce, parameters: withParameters(this.inForce.parameters, Object.fromEntries(changes)) }
   }
 
   // -- a start
@@ -255,13 +255,17 @@ export class ConfigurationFiles {
       log.error(forbidden)
       return null
     }
-    this.state.beginStart()
+    if (this.state.accessRules === 'start failed') this.state.accessRules = 'last accepted'
+    this.state.raisedLimits = {}
+    this.state.live = null
     this.trials.forget('all')
     await this.recallSyncNames(role)
     const computed = this.computeParameters(role)
     const parameters =
       roleClass(role) === 'primary' ? computed.parameters : await this.#withRaisedLimits(computed.parameters, signal)
-    this.state.startWith({ ...computed, parameters })
+    this.#inForce = { ...computed, parameters }
+    this.state.pendingRestart = this.state.raisedLimits
+    this.state.readsOtherMainFile = false
     const problems = await provideDirectories(this.config(role).postgresql, parameters)
     for (const problem of problems) log.error(problem)
     if (problems.length > 0) {
@@ -305,7 +309,7 @@ export class ConfigurationFiles {
   async recallSyncNames(role = this.#parts.server.role): Promise<void> {
     if (!inheritsSyncNames(this.syncFacts(role))) return
     const written = settingsIn(await readText(mainFilePath(this.config(role)))).get(SYNC_NAMES)
-    if (written) this.state.chooseSyncNames(this.state.syncNames ?? written)
+    if (written) this.state.syncNames = this.state.syncNames ?? written
   }
 
   #isSynchronousPrimary(role: Role): boolean {
@@ -337,7 +341,7 @@ export class ConfigurationFiles {
       log.info(
         `PostgreSQL starts with ${name} = ${old_value} instead of ${new_value}, because recovery needs the value in pg_control. A restart is pending for the configured value`,
       )
-    this.state.raiseLimits(raised)
+    this.state.raisedLimits = raised
     return parameters
   }
 
@@ -351,7 +355,6 @@ export class ConfigurationFiles {
   ): Promise<readonly SettingVerdict[]> {
     const version = await this.exactVersion(signal)
     // A custom bootstrap's temporary access rules must apply even if the user's `hba_file` names another file.
-    // `forcedForSlots` has the values that logical slots need, such as `hot_standby_feedback`.
     const forced = { ...this.state.forcedForSlots, ...(this.state.customBootstrap && { hba_file: null }) }
     const wanted = [...new Map([...withParameters(parameters, forced), ...(this.state.recovery ?? [])]).values()]
     const configured = parametersFrom(this.config(role).postgresql.parameters)
@@ -363,7 +366,7 @@ export class ConfigurationFiles {
     const trials = await this.trials.resultsFor(settingsToTry(wanted, version).filter(isTried), waitMs, signal)
     const earlierWarnings = this.state.verdicts.map(({ warning }) => warning)
     const verdicts = planSettings({ wanted, version, trials, written: this.state.written, live: this.state.live })
-    this.state.notePlan(verdicts)
+    this.state.verdicts = verdicts
     for (const { warning } of verdicts)
       if (warning && !earlierWarnings.includes(warning)) this.#parts.log.warning(warning)
     return verdicts
@@ -379,12 +382,11 @@ export class ConfigurationFiles {
     if (scope === 'nothing') return
     const path = mainFilePath(this.config(role))
     await this.managed.write(path, async () => {
-      const [state, names] = [await this.managed.stateOf(path), valueOf(this.state.written, SYNC_NAMES) ?? '']
+      const fileState = await this.managed.stateOf(path)
+      const writtenNames = valueOf(this.state.written, SYNC_NAMES) ?? ''
       const { server, sql } = this.#parts
-      // `names` is the `synchronous_standby_names` that the agent wrote last, and `state` here is that of the file. `changed`: another program has
-      // edited it. `touched`: it has the agent's text, but may have had another one in between.
       const mayHaveOtherSyncNames =
-        (state === 'touched' || state === 'changed') &&
+        (fileState === 'touched' || fileState === 'changed') &&
         server.state === 'running' &&
         this.#isSynchronousPrimary(server.role)
       // If another program has emptied synchronous_standby_names, sync-enforcement.ts must observe that before this write restores the names.
@@ -392,7 +394,7 @@ export class ConfigurationFiles {
       try {
         return await this.edits.trackWrite(this.config(role), () => this.#writeMainFile(role, scope, signal))
       } finally {
-        if (mayHaveOtherSyncNames) await this.#recordSyncOverride(names, signal)
+        if (mayHaveOtherSyncNames) await this.#recordSyncOverride(writtenNames, signal)
       }
     })
   }
@@ -406,30 +408,31 @@ export class ConfigurationFiles {
     const question = { sql: `SHOW ${SYNC_NAMES}`, limitMs: QUERY_LIMIT_MS }
     const outcome = await queryOnce(this.#parts, this.#parts.sql.superuserKeywords, question, signal)
     const live = outcome.kind === 'rows' && outcome.rows[0] ? textColumn(outcome.rows[0], SYNC_NAMES) : ''
-    if (live !== written) this.state.setSyncOverride(live)
+    if (live !== written) this.state.syncOverride = live
   }
 
   async #writeMainFile(role: Role, scope: WriteScope, signal: AbortSignal): Promise<string> {
     const { originalUmask, log } = this.#parts
-    const { isReadElsewhere } = this.state
+    const { readsOtherMainFile } = this.state
     const version = this.majorVersion
     const settings = valuesOf(await this.plan(signal, role))
     // The agent controls `synchronous_standby_names` in a synchronous mode. After that mode is turned off, it does so for one more write if it has
     // put its value into postgresql.auto.conf, so that this write removes the value.
     const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
     // postgresql.auto.conf is left alone if a custom bootstrap keeps the existing recovery settings, or if the agent may write only its `own files`.
-    // But a server that reads another postgresql.conf (`isReadElsewhere`) gets the agent's settings only through postgresql.auto.conf, so for it that
+    // But a server that reads another postgresql.conf gets the agent's settings only through postgresql.auto.conf, so for it that
     // file counts as one of the agent's own.
     const leavesAutoConf =
-      (scope === 'own files' && !isReadElsewhere) || this.state.customBootstrap?.keepExistingRecoveryConf === true
+      (scope === 'own files' && !readsOtherMainFile) || this.state.customBootstrap?.keepExistingRecoveryConf === true
     const file = { config: this.config(role), settings, version, originalUmask }
     const libraries = await this.commitWait.includeFor(valueOf(settings, SESSION_LIBRARIES))
     const text = await this.standbyNames.writeWith(this.syncFacts(role), (names) => {
       const includeIfExists = [names, libraries].filter((path) => path !== null)
-      return writeMainFile({ ...file, isReadElsewhere, includeIfExists, ownsSyncNames, leavesAutoConf }, log)
+      return writeMainFile({ ...file, readsOtherMainFile, includeIfExists, ownsSyncNames, leavesAutoConf }, log)
     })
-    this.#hasSyncNamesInAutoConf = ownsSyncNames && isReadElsewhere && Boolean(this.state.syncNames)
-    this.state.noteWritten(settings)
+    this.#hasSyncNamesInAutoConf = ownsSyncNames && readsOtherMainFile && Boolean(this.state.syncNames)
+    this.state.written = settings
+    this.state.advance({ kind: 'file written' })
     return text
   }
 
@@ -452,7 +455,7 @@ export class ConfigurationFiles {
         : managedLines(file, config, this.inForce.parameters)
       if (!lines) {
         // The file is no longer managed, so a later start must not fall back to the rules that the agent once wrote.
-        this.state.forgetRefusedAccess(file)
+        this.state.refusedAccess.delete(file)
         await rm(acceptedPath(file, config), { force: true })
         await this.#copyFromDataDirectory(file, config)
         continue
@@ -493,7 +496,7 @@ export class ConfigurationFiles {
   /** Prefers the last accepted rules if PostgreSQL has refused the wanted ones, or if they may have made a start fail. */
   async #usableRules(file: AccessFile, config: Config, wanted: string): Promise<string> {
     const isRefused = this.state.refusedAccess.get(file)?.text === wanted
-    if (!isRefused) this.state.forgetRefusedAccess(file)
+    if (!isRefused) this.state.refusedAccess.delete(file)
     if (!isRefused && this.state.accessRules !== 'last accepted') return wanted
     const accepted = await lastAccepted(file, config, wanted)
     if (accepted !== null && !isRefused)
@@ -524,12 +527,12 @@ export class ConfigurationFiles {
     const { passwordFile, server, sql } = this.#parts
     // A standby drops the synchronous standby names from its time as the leader. A primary that still runs needs them until it has stopped.
     if (this.state.syncNames && (!server.isAlive() || (server.role === 'replica' && sql.lastObserved?.inRecovery))) {
-      this.state.chooseSyncNames(undefined)
-      this.state.putInForce(this.withSyncNames())
+      this.state.syncNames = undefined
+      this.updateSyncNamesInForce()
     }
     const wanted = this.following(upstream)
     if (wanted.connection) await passwordFile.write(wanted.connection)
-    this.state.chooseRecovery(wanted.settings(passwordFile.path))
+    this.state.recovery = wanted.settings(passwordFile.path)
     // In a pause standby.signal may be gone because the DBA is promoting the server. So a running server then gets that file only in place of a
     // recovery.signal.
     const mayBePromoted = this.#parts.settings().paused && server.isAlive()
@@ -540,14 +543,14 @@ export class ConfigurationFiles {
 
   /** Writes a standby's postgresql.conf, because pg_rewind reads `restore_command` there. It creates no standby.signal. */
   async configureAsStandby(upstream: Upstream, signal: AbortSignal): Promise<void> {
-    this.state.chooseRecovery(this.following(upstream).settings(this.#parts.passwordFile.path))
+    this.state.recovery = this.following(upstream).settings(this.#parts.passwordFile.path)
     await this.writeServerConfiguration(signal, this.#parts.server.role, 'takeover')
     this.edits.forgetFiles()
   }
 
   /** Deletes recovery.conf, standby.signal and recovery.signal, and leaves the recovery settings out of the next postgresql.conf. */
   async removeRecoverySettings(): Promise<void> {
-    this.state.chooseRecovery(null)
+    this.state.recovery = null
     await signalRecovery(this.dataDir, null)
   }
 
@@ -567,7 +570,8 @@ export class ConfigurationFiles {
   async backupConfiguration(): Promise<void> {
     if (this.state.customBootstrap) return
     // The launcher calls this at the end of each start. So a failed start is noted here, for the next start's choice of access rules.
-    this.state.endStart(this.#parts.server.state === 'start failed')
+    if (this.state.accessRules !== 'last accepted')
+      this.state.accessRules = this.#parts.server.state === 'start failed' ? 'start failed' : 'configured'
     await backupConfiguration(this.#fileSet)
   }
 
@@ -590,7 +594,7 @@ export class ConfigurationFiles {
   /** Sets up recovery after a custom bootstrap script, according to `recovery_conf` and `keep_existing_recovery_conf` of the bootstrap method. */
   async writeBootstrapRecovery({ recoveryConf, keepExistingRecoveryConf }: CustomBootstrap): Promise<void> {
     if (recoveryConf) {
-      this.state.chooseRecovery(withModernRecoveryNames(recoveryConf))
+      this.state.recovery = withModernRecoveryNames(recoveryConf)
       const isStandby = parseBool(valueOf(recoveryConf, 'standby_mode'))
       await signalRecovery(this.dataDir, isStandby ? 'standby.signal' : 'recovery.signal')
     } else if (!keepExistingRecoveryConf) await this.removeRecoverySettings()
@@ -608,7 +612,7 @@ export class ConfigurationFiles {
     this.recompute()
     // `written` is cleared because it may not describe the running server: postgresql.conf may already have the configured limits, such as
     // `max_connections`, while the server runs with higher ones from its command line.
-    this.state.forgetWritten()
+    this.state.written = new Map()
     const config = this.config()
     if (this.#fileSet.hbaIsForeign) await rm(accessPath('pg_hba.conf', config), { force: true })
     else if (!managedLines('pg_hba.conf', config, this.inForce.parameters)) {

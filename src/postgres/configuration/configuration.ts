@@ -44,9 +44,6 @@ const FAILOVER_RELOAD_WINDOW_MS = 300
  *
  * Each write has a reason, by which `writeScopeFor` decides whether a pause allows it: a `change` was asked for, a `repair` undoes another program's
  * edit, and a `takeover` prepares a promotion.
- *
- * `files.inForce` has the parameters that the agent wants now, and `files.recompute` derives them from the configuration again. `state.written` has
- * those that are in postgresql.conf. `state.isReadElsewhere` means that the server was started with another `config_file` than the agent's.
  */
 export class Configuration implements ServerConfiguration {
   readonly #parts: RunningParts
@@ -57,8 +54,8 @@ export class Configuration implements ServerConfiguration {
   readonly #recovery: RecoveryCheck
   readonly #drift: ConfigurationDrift
   readonly #commitRelease: CommitRelease
-  /** The configuration load time for which the agent last asked the server about pending restarts. */
   readonly #upkeep: ServerUpkeep
+  /** The configuration load time for which the agent last asked the server about pending restarts. */
   #pendingRestartAskedFor: string | null = null
   /** Whether `adopt` has ended. Its own queries are observations too, and must not start the work of `afterObservation`. */
   #hasAdoptEnded = false
@@ -85,7 +82,6 @@ export class Configuration implements ServerConfiguration {
    */
   get pendingRestart(): PendingRestart {
     const { pendingRestart, lastGood, installed } = this.#files
-    // `heartbeat` is the HA cycle's connection, which knows the version of the running server.
     const { heartbeat } = this.#parts.sql
     const update = heartbeat.isOpen ? installed.pendingRestart(heartbeat.serverVersion) : {}
     // A minor update replaces libraries too, and is the better reason.
@@ -101,7 +97,7 @@ export class Configuration implements ServerConfiguration {
 
   /** Forgets the override, unless a pause has kept the agent from removing it, so that it is still in force. */
   forgetSyncOverride(): void {
-    if (!this.#overrides.isKeptInPause) this.#state.setSyncOverride(null)
+    if (!this.#overrides.isKeptInPause) this.#state.syncOverride = null
   }
 
   isInManualRecovery(): Promise<boolean> {
@@ -124,7 +120,7 @@ export class Configuration implements ServerConfiguration {
     const { server, files } = this.#parts
     if (
       this.#state.customBootstrap ||
-      this.#state.isReadElsewhere ||
+      this.#state.readsOtherMainFile ||
       server.isShuttingDown ||
       !server.pidFile()?.status
     )
@@ -134,25 +130,24 @@ export class Configuration implements ServerConfiguration {
 
   /** Records whether this server would have a standby if it were promoted now. */
   expectStandbys(areExpected: boolean): void {
-    this.#state.expectStandbys(areExpected)
+    this.#state.hasOtherStandbys = areExpected
   }
 
   /** Sets `synchronous_standby_names`. A value that the user has configured counts only while synchronous mode is off (spec 8.4). */
   async setSynchronousStandbyNames(text: string | null, signal: AbortSignal): Promise<void> {
     const files = this.#files
     const isNew = this.#state.syncNames !== text
-    this.#state.chooseSyncNames(text)
+    this.#state.syncNames = text
     if (text === null) await this.#updatePlaceholder(signal)
     else this.#commitRelease.stop()
     if (!isNew) return
-    const next = files.withSyncNames()
-    const wanted = valueOf(next.parameters, SYNC_NAMES) ?? null
+    const wanted = valueOf(files.computeParameters().parameters, SYNC_NAMES) ?? null
     const isSyncMode = syncMode(this.#parts.settings()) !== 'off'
-    // The file of an earlier agent may have other standby names, such as the placeholder of release 5.2.
+    // The file of an earlier agent may have other standby names, such as a placeholder.
     const isFileContentKnown = !isSyncMode || !this.#state.hasInheritedFile
     if (isFileContentKnown && wanted === (valueOf(files.inForce.parameters, SYNC_NAMES) ?? null)) return
     if (wanted !== null && isSyncMode) this.#parts.log.info(`Assigning synchronous_standby_names to ${wanted}`)
-    this.#state.putInForce(next)
+    files.updateSyncNamesInForce()
     // A standby gets synchronous standby names only when it is about to be promoted, so this write counts as a `takeover`.
     await this.#writeAndReload(signal, this.#parts.sql.lastObserved?.inRecovery ? 'takeover' : 'change')
     this.#parts.sql.forgetObservation()
@@ -161,7 +156,7 @@ export class Configuration implements ServerConfiguration {
   /** Overrides parameters for the sake of logical slots, whose copies on standbys need the primary to keep their catalog rows (spec 7.8). */
   async forceForSlots(forced: Readonly<Record<string, string>>, signal: AbortSignal): Promise<void> {
     if (isDeepStrictEqual(this.#state.forcedForSlots, forced)) return
-    this.#state.forceForSlots(forced)
+    this.#state.forcedForSlots = forced
     await this.#writeAndReload(signal)
   }
 
@@ -180,7 +175,7 @@ export class Configuration implements ServerConfiguration {
       files.recompute()
     } else if (await files.isInManualRecovery()) {
       this.#parts.log.info('The configuration is applied after the recovery that the agent did not start.')
-      this.#postponeForRecovery()
+      this.#postpone('join')
     } else if (this.#parts.server.state === 'running') await this.#applyToRunning(force, signal)
     else {
       // A postponed `join` of this postmaster stays, because the agent has yet to adopt its settings.
@@ -234,7 +229,8 @@ export class Configuration implements ServerConfiguration {
     const { server } = this.#parts
     const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
     if (inRecovery) this.#lastInRecoveryAt = seen.at
-    if (await this.isInManualRecovery()) return this.#postponeForRecovery()
+    // Restored files are as old as their backup, so the server is treated like one that ran before this agent.
+    if (await this.isInManualRecovery()) return this.#postpone('join')
     this.#commitRelease.afterObservation(seen)
     if (this.#isInFailover()) return
     this.#checkInstalledVersion(seen)
@@ -247,13 +243,12 @@ export class Configuration implements ServerConfiguration {
     await this.#resumePostponed(signal)
     // The placeholder depends on the role, so it is checked only while the recorded role agrees with the server's answer.
     if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#checkPlaceholder(seen, signal)
-    // `#overrides` has looked for ALTER SYSTEM. `#drift` repairs edits of the settings that HA depends on, and `edits` reports edits without effect.
     if (!this.#state.postponed) await this.#drift.check(seen, this.#recovery.isKeptInPause, signal)
     if (!this.#state.postponed && loadedAt !== null) await this.#checkCommitWait(loadedAt, signal)
     await this.#checkAfterReload(loadedAt, signal)
     const { edits, inForce } = this.#files
-    const { phase, isReadElsewhere, written } = this.#state
-    if (phase.name === 'managed' && !isReadElsewhere && loadedAt !== null)
+    const { isManaged, readsOtherMainFile, written } = this.#state
+    if (isManaged && !readsOtherMainFile && loadedAt !== null)
       await edits.check(loadedAt, { recoveryConf: inForce.recoveryConf, written }, signal)
   }
 
@@ -273,14 +268,6 @@ export class Configuration implements ServerConfiguration {
     const [last, facts] = [this.#placeholderCheckedFor, this.#files.syncFacts()]
     if (seen === last?.seen && isDeepStrictEqual(facts, last.facts)) return
     if (await this.#updatePlaceholder(signal)) this.#placeholderCheckedFor = { seen, facts }
-  }
-
-  /**
-   * Postpones the configuration until a manual recovery has ended. The restored files are as old as their backup, so the server is then treated
-   * like one that ran before this agent.
-   */
-  #postponeForRecovery(): void {
-    this.#postpone('join')
   }
 
   #postpone(step: PostponedStep['step']): void {
@@ -312,7 +299,7 @@ export class Configuration implements ServerConfiguration {
   /** @param loadedAt when the server last read its files; `null`: it has not answered yet, so only a broken library is withdrawn */
   async #checkCommitWait(loadedAt: string | null, signal: AbortSignal): Promise<void> {
     const { files, log } = this.#parts
-    if (this.#state.customBootstrap || this.#state.isReadElsewhere) return
+    if (this.#state.customBootstrap || this.#state.readsOtherMainFile) return
     const rewrite = async (): Promise<boolean> => {
       if ((await files.writeScopeFor('repair')) === 'nothing') return false
       await files.writeServerConfiguration(signal)
@@ -362,9 +349,10 @@ export class Configuration implements ServerConfiguration {
       this.#postpone('join')
       return
     }
-    const isReadElsewhere = !(await isSameFile(live.get('config_file')?.setting ?? ownFile, ownFile))
+    const readsOtherMainFile = !(await isSameFile(live.get('config_file')?.setting ?? ownFile, ownFile))
     const written = settingsFrom(live, ({ source }) => source === 'agent' || source === 'command line')
-    this.#state.adoptRunningServer(written, isReadElsewhere)
+    this.#state.written = written
+    this.#state.readsOtherMainFile = readsOtherMainFile
     files.edits.forgetFiles()
     await this.#overrides.checkAtAgentStart(signal)
     await this.#updatePlaceholder(signal)
@@ -372,16 +360,14 @@ export class Configuration implements ServerConfiguration {
     // If no names were inherited, the primary runs without synchronous_standby_names. In strict mode it may then have acknowledged commits without a
     // standby, which is recorded as an override with an empty value.
     if (this.#mustInheritSyncNames() && this.#parts.settings().synchronousModeStrict)
-      this.#state.setSyncOverride(this.#state.syncOverride ?? '')
+      this.#state.syncOverride = this.#state.syncOverride ?? ''
     files.recompute()
     const accessChanged = await files.writeAccess({ keepsEdits: true })
     if (roleClass(server.role) === 'primary') return this.apply({ force: accessChanged }, signal)
     // Until the agent has chosen an upstream, it keeps the server's present recovery settings, so that a write of postgresql.conf does not remove
     // them.
-    const recoverySource = this.#state.isReadElsewhere ? 'alter system' : 'agent'
-    this.#state.chooseRecovery(
-      settingsFrom(live, ({ name, source }) => source === recoverySource && isRecoverySetting(name)),
-    )
+    const recoverySource = this.#state.readsOtherMainFile ? 'alter system' : 'agent'
+    this.#state.recovery =       settingsFrom(live, ({ name, source }) => source === recoverySource && isRecoverySetting(name))
     this.#state.advance({ kind: 'standby joined' })
     if (accessChanged) this.#reload()
   }
@@ -398,11 +384,11 @@ export class Configuration implements ServerConfiguration {
     if (!reported) return
     const known = this.#state.pendingRestart
     this.#pendingRestartAskedFor = loadedAt
-    this.#state.recordPendingRestart(reported)
+    this.#state.pendingRestart = { ...this.#state.raisedLimits, ...reported }
     this.#logOtherPendingRestarts(known)
     // After a failed start, the server was started with the last access rules that it had accepted. Now that it runs, it gets the configured ones.
     const runsWithOldAccessRules = this.#state.accessRules === 'last accepted'
-    this.#state.useConfiguredAccessRules()
+    this.#state.accessRules = 'configured'
     if (runsWithOldAccessRules) await this.apply({ force: true }, signal)
     else await this.#refusals.check(signal)
   }
@@ -462,7 +448,7 @@ export class Configuration implements ServerConfiguration {
     if (settingsChanged || accessChanged || force) return this.#reloadAndCheckPending(expected, signal)
     log.info('PostgreSQL already has this configuration, and needs no reload.')
     const pending = await this.#askPendingRestart(signal)
-    if (pending) this.#state.recordPendingRestart(pending)
+    if (pending) this.#state.pendingRestart = { ...this.#state.raisedLimits, ...pending }
     await this.#refusals.check(signal)
   }
 
@@ -475,9 +461,9 @@ export class Configuration implements ServerConfiguration {
     await waitForLoad(sql, before, clock, signal)
     // The agent may have started this server with higher limits, such as `max_connections`, than are configured, and has listed them as pending
     // restarts by itself. From here on, the server's answer covers them.
-    this.#state.forgetRaisedLimits()
+    this.#state.raisedLimits = {}
     this.#pendingRestartAskedFor = await configurationLoadedAt(sql, signal)
-    this.#state.replacePendingRestart((await this.#askPendingRestart(signal)) ?? expected)
+    this.#state.pendingRestart = (await this.#askPendingRestart(signal)) ?? expected
     this.#logOtherPendingRestarts(expected)
     await this.#refusals.check(signal)
   }
@@ -498,7 +484,7 @@ export class Configuration implements ServerConfiguration {
   async #queryLiveSettings(signal: AbortSignal): Promise<LiveSettings | null> {
     const { files, sql } = this.#parts
     const live = await liveSettings(sql, mainFilePath(files.config()), null, signal)
-    if (live) this.#state.recordLiveSettings(live)
+    if (live) this.#state.live = live
     return live
   }
 
@@ -524,7 +510,7 @@ export class Configuration implements ServerConfiguration {
 
   /** Keeps the running primary's `synchronous_standby_names` (`live`), if this agent has not chosen any yet. */
   #inheritSyncNames(live: string | undefined): void {
-    if (this.#mustInheritSyncNames() && live) this.#state.chooseSyncNames(live)
+    if (this.#mustInheritSyncNames() && live) this.#state.syncNames = live
   }
 }
 

@@ -2,6 +2,8 @@ import type { Upstream } from '../../ports/upstream.ts'
 import type { Context } from '../context.ts'
 import { rewindUser, upstreamKeywords } from './credentials.ts'
 import { queryOnce, type SqlRow } from './sql.ts'
+import type { ConnectionKeywords } from './conninfo.ts'
+import type { SqlOutcome } from './sql.ts'
 
 const ANSWER_LIMIT_MS = 3000
 
@@ -25,4 +27,15 @@ export async function askUpstream(
     if (answer.kind === 'rows') return answer.rows
   }
   return null
+}
+
+/** Runs one command in a new replication connection. */
+export function askAsStandby(
+  context: UpstreamContext,
+  keywords: ConnectionKeywords,
+  sql: string,
+  signal: AbortSignal,
+  limitMs = ANSWER_LIMIT_MS,
+): Promise<SqlOutcome> {
+  return queryOnce(context, { connect_timeout: '3', ...keywords, replication: 'true' }, { sql, limitMs }, signal)
 }

@@ -106,3 +106,9 @@ function parseUri(text: string): Record<string, string> | null {
     return null
   }
 }
+
+/** The keywords that may stand on a command line, which other users can read. */
+export function withoutSecrets(keywords: ConnectionKeywords): ConnectionKeywords {
+  const { password: _password, sslpassword: _sslpassword, ...others } = keywords
+  return others
+}

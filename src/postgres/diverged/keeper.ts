@@ -70,30 +70,28 @@ export class DivergedWalKeeper {
 
   /** Finds the fork point, and what was committed after it. Returns `null` if there is nothing to save. */
   async #examine(job: Job): Promise<Examined | null> {
-    const { dataDirectory, note } = this.#parts
-    // `note` is the marker of an unfinished rewind or copy. In such data pg_wal has the leader's files. The member's own were saved before that work
-    // began.
-    if (await note().read()) return null
+    const { dataDirectory, unfinishedMarker } = this.#parts
+    // After an unfinished rewind or copy, pg_wal has the leader's files. The member's own were saved before that work.
+    if (await unfinishedMarker().read()) return null
     const wal = await readLocalWal(dataDirectory, job.control)
     if (!wal) return null
-    // `leader` is the leader's timeline history, or a text that says why it cannot be asked. `theirs` is only the history.
-    const leader = await new UpstreamQueries(this.#parts).historyOf(job.leader, job.signal)
-    const theirs = typeof leader === 'string' ? null : leader
+    const answer = await new UpstreamQueries(this.#parts).historyOf(job.leader, job.signal)
+    const leaderHistory = typeof answer === 'string' ? null : answer
     // No divergence is known, but a standby may have received WAL beyond the fork point without replaying it. Such WAL begins at or after the
     // position that the control file shows as replayed (`knownEnd`), so an earlier fork point is not examined here.
     if (job.isUnreplayed) {
-      const unreplayedFork = theirs && (wal.timeline === 1 || wal.history.length > 0) ? forkPoint(wal, theirs) : null
-      return unreplayedFork && unreplayedFork >= wal.knownEnd ? this.#afterFork(job, wal, unreplayedFork, theirs) : null
+      const unreplayedFork = leaderHistory && (wal.timeline === 1 || wal.history.length > 0) ? forkPoint(wal, leaderHistory) : null
+      return unreplayedFork && unreplayedFork >= wal.knownEnd ? this.#afterFork(job, wal, unreplayedFork, leaderHistory) : null
     }
     // Without the local history file, the fork point is known only if the divergence check has found it (`knownFork`). Nothing is then saved if the
     // leader is on the same timeline, unless the two have different histories under that timeline ID (`numberUsedTwice`).
     if (wal.timeline > 1 && wal.history.length === 0 && !job.knownFork)
-      return wal.timeline === theirs?.timeline && !job.numberUsedTwice
+      return wal.timeline === leaderHistory?.timeline && !job.numberUsedTwice
         ? null
         : this.#withoutFork(job, wal, `the history file of timeline ${wal.timeline} is missing`)
-    const fork = (theirs && forkPoint(wal, theirs)) || job.knownFork
-    if (fork) return this.#afterFork(job, wal, fork, theirs)
-    if (typeof leader === 'string') return this.#withoutFork(job, wal, `the leader cannot be asked: ${leader}`)
+    const fork = (leaderHistory && forkPoint(wal, leaderHistory)) || job.knownFork
+    if (fork) return this.#afterFork(job, wal, fork, leaderHistory)
+    if (typeof answer === 'string') return this.#withoutFork(job, wal, `the leader cannot be asked: ${answer}`)
     return job.numberUsedTwice ? this.#withoutFork(job, wal, 'the leader has the same timeline history') : null
   }
 

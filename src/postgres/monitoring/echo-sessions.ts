@@ -16,6 +16,7 @@ import { rewindUser, toolSession, upstreamKeywords } from '../connection/credent
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { errorCode, errorText } from '../files.ts'
+import { withoutSecrets } from '../connection/conninfo.ts'
 
 const LOGIN_MS = 15_000
 const REASON_MAX = 240
@@ -56,11 +57,9 @@ export class GuardSessions {
     const config = this.#context.config()
     const keywords = upstreamKeywords({ kind: 'member', member }, rewindUser(config), config)
     if (!keywords) return 'it has no address for PostgreSQL'
-    // The passwords stay out of psql's command line, which other users can see.
-    const { password: _password, sslpassword: _sslpassword, ...shown } = keywords
     const version = this.#sql.serverVersion
     const name = `Patroni guard ${randomUUID()}`
-    const conninfo = `${printConninfo({ ...shown, application_name: name }, version)} ${CLIENT_KEEPALIVES}`
+    const conninfo = `${printConninfo({ ...withoutSecrets(keywords), application_name: name }, version)} ${CLIENT_KEEPALIVES}`
     const options = `${toolSession(config, keywords, version).PGOPTIONS} ${SERVER_KEEPALIVES}`
     return this.#context.passwordFile
       .withTemporaryFile(keywords, (secrets) =>

@@ -3,26 +3,20 @@
  * PITR could not pass that point. The agent therefore archives it first, or copies it out of `pg_wal` and archives it from there (wal-copies.ts).
  *
  * Invariant: a segment in `pg_wal` loses its `.ready` mark only when the archive has it, or when a copy has the mark instead.
- *
- * The problem `wal_not_archived` is about WAL that this member can still deliver. WAL that it has lost is a gap. If the configuration has a `backup`
- * section, the leader reports gaps (`archive_gap`), because it reads the archive and sees the new backup that makes a gap harmless. Only without that
- * section are gaps reported here.
  */
 
 import { readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Wording } from '../../cluster/problems/wording.ts'
-import { clusterSettings } from '../../cluster/settings/settings.ts'
-import { isObject } from '../../cluster/text/json.ts'
 import { inheritedSegments, type WalBacklog } from '../../cluster/wal/archiving.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
-import { pollUntil, withBudget } from '../../ports/clock.ts'
+import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { peekClusterState } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
 import { archiveCommand, archiveReadySegments, archiveStatusPath, rangeText, readySegments } from './archive.ts'
-import { type CopiesParts, type Unarchived, WalCopies } from './wal-copies.ts'
+import { type CopiesParts, WalCopies } from './wal-copies.ts'
+import { UnarchivedReport } from './unarchived-report.ts'
 
 export interface BacklogParts extends CopiesParts, Pick<Context, 'problems'> {
   readonly dataDirectory: Pick<LocalDataDirectory, 'path' | 'hasBackupLabel'>
@@ -36,46 +30,29 @@ const COPY_BEFORE_START_MS = 10_000
 const COPY_MS = 600_000
 /** The limit for archiving one file while the server is down. */
 export const ARCHIVE_FILE_MS = 60_000
-const POLL_MS = 1000
-/** The report of a gap expires after this time. A new backup ends a gap, but the agent does not learn of backups that other tools take. */
-const GAP_REPORT_MS = 24 * 3_600_000
 /** These tools succeed for a file that the archive already has with the same content. */
 const ACCEPTS_DUPLICATES = /pgbackrest|wal-g/
 
 /**
- * Looks after the backlog at three moments: before a former primary starts as a standby (`beforeFollowing`), before its rewind (`beforeRewind`), and
- * at the promotion of its successor, which *inherits* the backlog (`archiveFormerPrimaryWal`). A segment is *unsaved* if it is neither archived nor
- * copied.
+ * Looks after the backlog at three moments: before a former primary starts as a standby (`beforeFollowing`), before
+ * its rewind (`beforeRewind`), and on its successor, in case it never returns (`archiveFormerPrimaryWal`).
  */
 export class ArchiveBacklog {
   readonly copies: WalCopies
   readonly #parts: BacklogParts
-  /** The two possible texts of `wal_not_archived`: one about segments that could not be copied, and one about the copies. */
-  #unsaved: { readonly text: string } | null = null
-  #copiesText: Wording | null = null
-  /**
-   * The segment in which this member's WAL ended (`backlog.unfinished`) at the last call of `archiveFormerPrimaryWal`. A repeated promotion at that
-   * position archives nothing again.
-   */
-  #lastInherited: string | null = null
+  readonly #report: UnarchivedReport
+  /** A repeated promotion in the same WAL segment archives nothing again. */
+  #segmentOfLastPromotion: string | null = null
   #copying: { readonly abort: AbortController; readonly ended: Promise<unknown> } | null = null
 
   constructor(parts: BacklogParts) {
     this.#parts = parts
-    this.copies = new WalCopies(parts, (remaining) => {
-      this.#copiesText = unarchivedText(remaining, this.#reportsGaps)
-      this.#report()
-    })
+    this.#report = new UnarchivedReport(parts)
+    this.copies = new WalCopies(parts, (remaining) => this.#report.showCopies(remaining))
   }
 
   get #wal(): string {
     return walFolder(this.#parts.dataDirectory.path)
-  }
-
-  /** Whether this member reports gaps itself, because the cluster has no `backup` section or is a standby cluster. */
-  get #reportsGaps(): boolean {
-    const { dynamic, timing } = this.#parts.config()
-    return !isObject(dynamic['backup']) || Boolean(clusterSettings(dynamic, timing).standbyCluster)
   }
 
   /**
@@ -123,13 +100,13 @@ export class ArchiveBacklog {
           rename(archiveStatusPath(wal, name, 'ready'), archiveStatusPath(wal, name, 'done')),
         ),
       )
-      this.#clearUnsavedReport()
+      this.#report.clearUncopied()
       return null
     } catch (error) {
-      const unsaved = await this.#unarchivedInWal()
-      const reason = `WAL is neither archived nor saved (${rangeText(unsaved)}): ${errorText(error)}`
+      const uncopied = await this.#unarchivedInWal()
+      const reason = `WAL is neither archived nor saved (${rangeText(uncopied)}): ${errorText(error)}`
       const text = `${reason}. Repair archive_command. If PostgreSQL recycles it first, the archive has a gap: take a new backup`
-      void this.#reportUnsaved(text, unsaved[0])
+      void this.#report.showUncopied(text, uncopied[0])
       return reason
     } finally {
       void this.copies.archive()
@@ -148,33 +125,33 @@ export class ArchiveBacklog {
    */
   async archiveFormerPrimaryWal(backlog: WalBacklog): Promise<void> {
     const { server } = this.#parts
-    if (this.#lastInherited === backlog.unfinished) return
-    this.#lastInherited = backlog.unfinished
+    if (this.#segmentOfLastPromotion === backlog.unfinished) return
+    this.#segmentOfLastPromotion = backlog.unfinished
     try {
       const command = await archiveCommand(this.#parts, server.watchSignal)
       if (command === null) return
       // If no finished segment was waiting on the last primary, the archive has most of this WAL by now. It is not archived again if archive_command
       // may refuse duplicates and no restore_command can check for them, because such a refusal would look like a gap.
       if (!backlog.isWaiting && this.copies.restoreCommand === null && !ACCEPTS_DUPLICATES.test(command)) return
-      await this.#saveInherited(backlog, server.watchSignal)
+      await this.#copyForFormerPrimary(backlog, server.watchSignal)
     } catch (error) {
       const text = `the archive may lack the former primary's WAL from ${backlog.oldest} on: ${errorText(error)}. Start that member, or take a new backup`
-      void this.#reportUnsaved(text)
+      void this.#report.showUncopied(text)
     }
     await this.copies.archive()
   }
 
   /** Copies the segments that the last primary may not have archived and this member has, and records the others as a possible gap. */
-  async #saveInherited(backlog: WalBacklog, signal: AbortSignal): Promise<void> {
+  async #copyForFormerPrimary(backlog: WalBacklog, signal: AbortSignal): Promise<void> {
     const { present, missing } = inheritedSegments(backlog, await readdir(this.#wal))
-    const unsaved = new Set(present)
+    const uncopied = new Set(present)
     if (present.length > 0)
       await this.copies
-        .save(present, signal, (name) => unsaved.delete(name))
+        .save(present, signal, (name) => uncopied.delete(name))
         .catch((error: unknown) => {
           this.#parts.log.error(`The former primary's WAL cannot be saved for the archive: ${errorText(error)}`)
         })
-    const lacking = [...missing, ...unsaved]
+    const lacking = [...missing, ...uncopied]
     // Only the first and the last missing segment are recorded, because the report names a range.
     await this.copies.markMissing([...new Set([...lacking.slice(0, 1), ...lacking.slice(-1)])])
   }
@@ -192,7 +169,7 @@ export class ArchiveBacklog {
     this.#parts.log.info(`Archiving the WAL that the stopped server had not: ${rangeText(ready)}`)
     await withBudget(this.#parts.clock, limitMs, signal, (budget) => archiveReadySegments(this.#parts, budget.signal))
     const remaining = await this.#unarchivedInWal()
-    if (remaining.length === 0) this.#clearUnsavedReport()
+    if (remaining.length === 0) this.#report.clearUncopied()
     return remaining
   }
 
@@ -202,49 +179,5 @@ export class ArchiveBacklog {
     const isThere = await Promise.all(ready.map((name) => exists(join(this.#wal, name))))
     return ready.filter((_, i) => isThere[i])
   }
-
-  /**
-   * Reports `wal_not_archived` about segments that could not be copied.
-   * @param oldest the report ends when this segment is archived, or a primary's archiver has it queued. If the segment is gone, the gap is final, and
-   * the report stays until it expires, unless the leader reports gaps instead.
-   */
-  async #reportUnsaved(text: string, oldest?: string): Promise<void> {
-    const { clock, server } = this.#parts
-    const report = { text }
-    this.#unsaved = report
-    this.#report()
-    await pollUntil(clock, { everyMs: POLL_MS, limitMs: GAP_REPORT_MS, signal: server.watchSignal }, async () => {
-      if (this.#unsaved !== report) return true
-      // Without `oldest` the report is about a gap, and ends early only if the leader reports gaps instead.
-      if (oldest === undefined) return !this.#reportsGaps
-      const isPrimary = server.state === 'running' && server.role === 'primary'
-      if (await exists(archiveStatusPath(this.#wal, oldest, 'done'))) return true
-      if (isPrimary && (await exists(archiveStatusPath(this.#wal, oldest, 'ready')))) return true
-      return !this.#reportsGaps && !(await exists(join(this.#wal, oldest)))
-    })
-    if (this.#unsaved === report) this.#clearUnsavedReport()
-  }
-
-  #clearUnsavedReport(): void {
-    this.#unsaved = null
-    this.#report()
-  }
-
-  #report(): void {
-    const { problems, log } = this.#parts
-    problems.report('wal_not_archived', this.#unsaved?.text ?? this.#copiesText, (text) => log.error(text))
-  }
 }
 
-function unarchivedText({ folder, copies, missing }: Unarchived, reportsGaps: boolean): Wording | null {
-  if (reportsGaps && missing.length > 0)
-    return {
-      headline: `the archive may lack ${rangeText(missing)}, and PITR cannot pass such a gap`,
-      advice: `Start the former primary, or take a new backup and then delete ${folder}`,
-    }
-  if (copies.length === 0) return null
-  return {
-    headline: `archive_command has not taken ${rangeText(copies)}, and PITR cannot pass such a gap`,
-    advice: `The agent keeps trying with the copies in ${folder}`,
-  }
-}

@@ -68,8 +68,8 @@ export interface RecoveryParts extends Context {
  * The steps that bring a diverged or crashed server back into the history of the leader: reading its WAL position, crash recovery, archiving its last
  * WAL, and pg_rewind. ha/ decides which to take.
  *
- * `note()` is the marker of unfinished work. It is on disk from before pg_rewind until the rewound data are synced, so data that have it may be half
- * rewound.
+ * The marker of unfinished work is on disk from before pg_rewind until the rewound data are synced, so data that have
+ * it may be half rewound.
  */
 export class ServerRecovery extends UpstreamQueries implements Recovery {
   readonly divergedWal: DivergedWalKeeper
@@ -152,7 +152,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
   /** A relation file that a crash may have left, and whose stale pages a standby could adopt; `null`: there is none. */
   async suspectFile(signal: AbortSignal): Promise<string | null> {
     // A half-rewound directory has files of the source.
-    if (await this.#parts.note().read()) return null
+    if (await this.#parts.unfinishedMarker().read()) return null
     return (await examineFormerPrimary(this.#parts, signal)).suspects[0] ?? null
   }
 
@@ -196,17 +196,15 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     const source = upstreamKeywords(upstream, rewindUser(config()), config())
     if (!source) return { kind: 'postponed', reason: 'it has no address' }
     const answer = await this.rewindSource(upstream, signal)
-    // The rewind is postponed unless the source is a reachable primary with the same system identifier.
     const found = judgeSource(answer, await this.#parts.dataDirectory.systemIdentifier(signal))
     if (found.kind === 'postponed') return found
     // pg_rewind may take the source's timeline from its last checkpoint, so a remote source needs one after its promotion.
     const checkpointFailure =
       upstream.kind === 'remote' ? await this.ensureCheckpointOn(upstream, found.timeline, signal) : null
     if (checkpointFailure) return { kind: 'postponed', reason: checkpointFailure }
-    // pg_rewind destroys unarchived WAL, so that is archived or copied first, and `unsaved` says why this has failed. A half-rewound directory is
-    // left out, because its `archive_status` files are the source's.
-    const unsaved = (await this.#parts.note().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
-    if (unsaved !== null) return { kind: 'postponed', reason: unsaved }
+    // pg_rewind destroys unarchived WAL. A half-rewound directory has the source's `archive_status` files instead.
+    const whyUnarchived = (await this.#parts.unfinishedMarker().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
+    if (whyUnarchived !== null) return { kind: 'postponed', reason: whyUnarchived }
     if ((await this.#needsCrashRecovery(signal)) && (await this.recoverSingleUser(signal)) === 'failed') {
       await files.configureAsStandby(upstream, signal)
       const reason = 'the crash recovery that has to precede pg_rewind failed'
@@ -238,9 +236,9 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
    * no checkpoint, so pg_rewind would search timeline N-1 for WAL that is on N. The same holds for a standby that followed that primary.
    */
   async #needsCrashRecovery(signal: AbortSignal): Promise<boolean> {
-    const { dataDirectory, files, note } = this.#parts
+    const { dataDirectory, files, unfinishedMarker } = this.#parts
     // After an earlier pg_rewind the control file describes the source.
-    if ((await note().read()) || (await dataDirectory.hasBackupLabel())) return false
+    if ((await unfinishedMarker().read()) || (await dataDirectory.hasBackupLabel())) return false
     const control = await dataDirectory.controlData(signal)
     // A wrong minimum recovery point needs a crash recovery too, because pg_rewind reads a standby's WAL only up to that point.
     if (
@@ -264,8 +262,8 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     signal: AbortSignal,
   ): Promise<RewindOutcome> {
     const { dataDirectory, files } = this.#parts
-    const note = this.#parts.note()
-    const earlierMarker = await note.read()
+    const marker = this.#parts.unfinishedMarker()
+    const earlierMarker = await marker.read()
     // An interrupted pg_rewind is run again only if its files can still be completed, and the source is still on the same timeline.
     if (earlierMarker?.kind === 'rewind') {
       const isLost = (await rewindState(dataDirectory.path, earlierMarker)) === 'lost'
@@ -275,8 +273,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     const control = await dataDirectory.controlData(signal)
     const wasClean = control?.clusterState.startsWith('shut down') ?? false
     const newMarker = await rewindWork(dataDirectory.path, timeline)
-    if (!earlierMarker) await note.write(newMarker)
-    // `keepingRedoWal` puts back the WAL segments that pg_rewind deletes, and that the rewound server needs for its replay.
+    if (!earlierMarker) await marker.write(newMarker)
     const result = await keepingRedoWal(dataDirectory.path, this.#parts.log, () =>
       runPgRewind(this.#parts, { upstream, source }, files.majorVersion, signal),
     )
@@ -287,9 +284,9 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
       if (unfinished) return this.#applyVerdict(unfinished)
       // pg_rewind has deleted the marker inside the data directory. Until the sync has succeeded, the data are marked as beyond repair: a failed
       // sync is never repeated, because Linux drops the pages that it could not write. Cancelling the sync would therefore cost a new copy.
-      await note.write(BEYOND_REPAIR)
+      await marker.write(BEYOND_REPAIR)
       await syncData(this.#parts)
-      await note.remove()
+      await marker.remove()
       // Without a new WAL record, an idle source could keep the rewound server from becoming consistent.
       await this.forceWalRecordOn(upstream, signal)
       return { kind: 'done' }
@@ -301,9 +298,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     // A change of the files proves a partial rewind only after a clean shutdown. Otherwise pg_rewind may merely have run the crash recovery itself.
     const isHalfDone = earlierMarker !== null || hasBegunToWrite(result) || (changed && wasClean)
     // The data are whole, so the server may start on them again.
-    if (!isHalfDone) await note.remove()
-    // `outage` says that the network or the WAL archive has caused the failure. Otherwise the source is asked again, to learn whether it was the
-    // cause.
+    if (!isHalfDone) await marker.remove()
     const { outage } = result
     const sourceState = outage
       ? ({ kind: 'outage', reason: outage } as const)
@@ -329,7 +324,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
   async recoverSingleUser(signal: AbortSignal): Promise<'done' | 'failed'> {
     try {
       await this.#parts.guard.cleanUpEarlierAgent()
-      if (await this.#parts.note().read()) throw new Error('pg_rewind was cut off while it was changing the data')
+      if (await this.#parts.unfinishedMarker().read()) throw new Error('pg_rewind was cut off while it was changing the data')
       await this.#parts.files.removeRecoverySettings()
       await removeEmptyLockFiles(this.#parts, null)
       await this.#parts.server.endOrphans()
@@ -350,7 +345,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
   /** Archives the WAL that the stopped server has left unarchived, or copies it out of `pg_wal` for later. */
   async archiveBacklog(signal: AbortSignal): Promise<void> {
     // A half-rewound directory has the source's `archive_status` files.
-    if (!(await this.#parts.note().read())) await this.#parts.backlog.archiveOrCopy(signal)
+    if (!(await this.#parts.unfinishedMarker().read())) await this.#parts.backlog.archiveOrCopy(signal)
   }
 
   async isArchiving(signal: AbortSignal): Promise<boolean> {

@@ -20,7 +20,7 @@ const ORPHAN_POLL_MS = 50
 const SHOWN_MAX = 300
 const IN_USE: StartVerdict = { step: 'leave', because: 'a program is still writing to it' }
 
-type GuardContext = Pick<Context, 'config' | 'note' | 'clock' | 'log' | 'problems'>
+type GuardContext = Pick<Context, 'config' | 'unfinishedMarker' | 'clock' | 'log' | 'problems'>
 
 /** The kind of interrupted work. `setup` is a bootstrap that has created the database, but has not finished its roles and `post_bootstrap`. */
 function markedWork({ work }: Marker): MarkedWork {
@@ -31,7 +31,6 @@ function markedWork({ work }: Marker): MarkedWork {
  * Keeps the data of an interrupted copy, bootstrap or rewind from being started. Such data still have the marker of unfinished work.
  * `startVerdict` decides whether they stay, are moved aside or are deleted, and this class does that. Where a step fails, the marker stays.
  *
- * `note()` is the object that reads and removes that marker.
  * "Orphans" are tools such as pg_rewind or pg_basebackup that outlived an earlier agent, and still write to the directory.
  */
 export class StartGuard implements UnfinishedData {
@@ -70,7 +69,7 @@ export class StartGuard implements UnfinishedData {
   async cleanUp(available: NewDataSource): Promise<MarkedWork | null> {
     const marker = await this.#marker()
     if (!marker) return null
-    // `replacements` is `available`, except that the data of a running server are never replaced.
+    // The data of a running server are never replaced.
     const replacements = this.#server.isAlive() ? 'hands off' : available
     // Tools that work on the data directory are not killed in a pause. Without a leader they are killed only the first time, because one that appears
     // later may be a DBA's restore.
@@ -90,7 +89,7 @@ export class StartGuard implements UnfinishedData {
    * and keep the other members from a bootstrap.
    */
   async clearBootstrap(): Promise<void> {
-    const work = await this.#context.note().read()
+    const work = await this.#context.unfinishedMarker().read()
     if (work?.kind === 'copy' && work.by === 'bootstrap') await this.cleanUp('none')
   }
 
@@ -103,18 +102,18 @@ export class StartGuard implements UnfinishedData {
   }
 
   async isHalfRewound(): Promise<boolean> {
-    const work = await this.#context.note().read()
+    const work = await this.#context.unfinishedMarker().read()
     return work?.kind === 'rewind' && (await rewindState(this.#dataDir, work)) !== 'untouched'
   }
 
   /** Moves half-rewound data aside, to make room for a new copy. @returns whether that succeeded */
   async giveUpRewind(because: string): Promise<boolean> {
-    const { log, note } = this.#context
+    const { log, unfinishedMarker } = this.#context
     log.warning(`${this.#dataDir} makes room for new data: ${because}`)
     try {
-      await note().proveRemovable()
+      await unfinishedMarker().proveRemovable()
       await this.#moveAside('half rewound')
-      await note().remove()
+      await unfinishedMarker().remove()
       return true
     } catch (error) {
       log.error(errorText(error))
@@ -152,7 +151,7 @@ export class StartGuard implements UnfinishedData {
   }
 
   async #marker(): Promise<Marker | null> {
-    const marker = await this.#context.note().marker()
+    const marker = await this.#context.unfinishedMarker().marker()
     if (!marker) this.#clearProblem()
     return marker
   }
@@ -169,7 +168,7 @@ export class StartGuard implements UnfinishedData {
    * @param isStartAsked the caller wants to start the server now, and does not leave it to the HA cycle to choose between a second rewind and a copy
    */
   async #applyVerdict(marker: Marker, replacements: NewDataSource, isStartAsked: boolean): Promise<StartVerdict> {
-    const { log, note } = this.#context
+    const { log, unfinishedMarker } = this.#context
     const { work } = marker
     const found = await examineMarked(this.#dataDir, marker, this.#server.isAlive())
     const verdict = startVerdict({ ...found, replacements, isStartAsked })
@@ -181,16 +180,15 @@ export class StartGuard implements UnfinishedData {
     if (step === 'forget the marker') log.info(`Removing the marker of ${this.#dataDir}: ${because}`)
     else {
       log.warning(`${this.#dataDir} makes room for new data: ${because}`)
-      await note().proveRemovable()
+      await unfinishedMarker().proveRemovable()
       if (step === 'delete') await removeDataDirectory(this.#dataDir, log)
       // A server may have run on these data for a long time without an agent. So they get a `.kept` suffix, and no later failure replaces them.
       else if (isSetup) await moveDataDirectoryAside(this.#dataDir, log, oldDataSuffix('kept', marker.writtenMs))
       else await this.#moveAside(work.kind === 'copy' ? 'an unfinished copy' : 'half rewound')
-      // `places` are the directories for WAL and tablespaces outside the data directory, in which the unfinished copy may have left files. Without a
-      // leader they stay, because nothing that may belong to a database is deleted then.
+      // Without a leader the copy's outside directories stay, because they may belong to a database.
       if (work.kind === 'copy' && replacements === 'leader') await emptyOutsideDirectories(work.places ?? [], log)
     }
-    await note().remove()
+    await unfinishedMarker().remove()
     this.#clearProblem()
     return verdict
   }

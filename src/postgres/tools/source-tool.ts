@@ -11,6 +11,7 @@ import { judgeSilence, type SourceToolName } from '../core/silent-source.ts'
 import { readText } from '../files.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import type { RunOptions, RunResult } from './command-runner.ts'
+import { withoutSecrets } from '../connection/conninfo.ts'
 
 /**
  * TCP keepalives end the connection to a source host that has rebooted. Such a host answers pg_isready again, but sends nothing more on the old
@@ -40,8 +41,7 @@ export async function runSourceTool(
   { agent, commands, config, clock, settings }: Pick<Context, 'agent' | 'commands' | 'config' | 'clock' | 'settings'>,
   { name, version, upstream, source, args, ...options }: SourceTool,
 ): Promise<SourceToolResult> {
-  const { password: _hidden, sslpassword: _lent, ...withoutSecrets } = source
-  const conninfo = `${printConninfo(withoutSecrets, majorOf(version) || Number.POSITIVE_INFINITY)} ${KEEPALIVES}`
+  const conninfo = `${printConninfo(withoutSecrets(source), majorOf(version) || Number.POSITIVE_INFINITY)} ${KEEPALIVES}`
   const env = { ...toolSession(config(), source, version), ...options.env }
   const { ttlMs } = settings()
   const ended = new AbortController()

@@ -116,7 +116,7 @@ export class RefusedConfigCheck {
     const good = await lastAccepted(file, config, text)
     const what = `PostgreSQL refuses ${file}: ${refused.slice(0, 3).map(refusedRuleText).join('; ')}`
     const rest = good === null ? 'it will not start with them' : 'the last rules that it accepted stay in force'
-    this.#files.state.refuseAccess(file, { text, complaint: `${what}; ${rest}` })
+    this.#files.state.refusedAccess.set(file, { text, complaint: `${what}; ${rest}` })
     this.#parts.log.error(`${what}; ${rest}`)
     if (good !== null) await this.#files.putAccessFile(file, config, good)
   }
@@ -139,7 +139,7 @@ export class RefusedConfigCheck {
       const [name, value, current] = [textColumn(row, 'name'), textColumn(row, 'setting'), textColumn(row, 'current')]
       // The value in force is written instead if it came from a configuration file. Otherwise the parameter is left out (`null`).
       const accepted = row['configured'] === true ? current : null
-      this.#files.state.refuseValue(name.toLowerCase(), { value, accepted })
+      this.#files.state.refusedValues.set(name.toLowerCase(), { value, accepted })
       this.#parts.log.error(
         `PostgreSQL refuses ${name} = '${inOneLine(value, 100)}'; '${inOneLine(current, 100)}' stays in force`,
       )
@@ -169,12 +169,12 @@ export class RefusedConfigCheck {
     const missing = value === '' ? [] : await this.#parts.sql.rows(MISSING_LIBRARIES, [librariesIn(value)], signal)
     if (!missing) return
     if (missing.length === 0) {
-      if (this.#lackingLibraries.delete(name)) this.#files.state.forgetRefusedValue(name)
+      if (this.#lackingLibraries.delete(name)) this.#files.state.refusedValues.delete(name)
       return
     }
     const accepted = withoutLibraries(value, missing)
     this.#lackingLibraries.add(name)
-    this.#files.state.refuseValue(name, { value, accepted })
+    this.#files.state.refusedValues.set(name, { value, accepted })
     if (refused?.accepted === accepted) return
     const names = missing.map((row) => textColumn(row, 'name')).join(', ')
     this.#parts.log.error(`${name}: ${inOneLine(names, 200)} is not installed on this host, and left out`)

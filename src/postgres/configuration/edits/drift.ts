@@ -136,7 +136,7 @@ export class ConfigurationDrift {
 
   /**
    * Describes how a primary's `synchronous_standby_names` differs from the agent's value in synchronous mode. It is `null` if they agree, or a reload
-   * may still be taking effect. An empty value is also recorded (`setSyncOverride`), because commits have then waited for no standby.
+   * may still be taking effect. An empty value is also recorded (`syncOverride`), because commits have then waited for no standby.
    */
   #syncNamesMismatch(seen: Observation): string | null {
     const { clock, files, server, settings } = this.#parts
@@ -145,7 +145,7 @@ export class ConfigurationDrift {
     if (seen.inRecovery || syncMode(settings()) === 'off' || wanted === '' || live === wanted) return null
     const isReloading = server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_MS
     if (isReloading && !this.#attempt) return null
-    if (live === '' && !isReloading) files.state.setSyncOverride(live)
+    if (live === '' && !isReloading) files.state.syncOverride = live
     return `PostgreSQL runs with ${SYNC_NAMES} = '${live}' instead of '${wanted}'`
   }
 

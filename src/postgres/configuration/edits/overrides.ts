@@ -46,8 +46,7 @@ export class AlterSystemOverrides {
 
   /** Looks for a `synchronous_standby_names` from ALTER SYSTEM. A new agent calls this before its first write of the files, which would remove it. */
   async checkAtAgentStart(signal: AbortSignal): Promise<void> {
-    // `isReadElsewhere`: the server was not started by the agent, and reads another postgresql.conf than the agent's.
-    const overrides = this.#parts.files.state.isReadElsewhere ? null : await this.#readAlterSystem(signal)
+    const overrides = this.#parts.files.state.readsOtherMainFile ? null : await this.#readAlterSystem(signal)
     if (overrides) this.#recordSyncOverride(overrides)
   }
 
@@ -107,7 +106,7 @@ export class AlterSystemOverrides {
   #recordSyncOverride(overrides: AlterSystemValues): boolean {
     const value = this.#conflictingSyncNames(overrides)
     if (value !== null && roleClass(this.#parts.server.role) === 'primary')
-      this.#parts.files.state.setSyncOverride(value)
+      this.#parts.files.state.syncOverride = value
     return value !== null
   }
 

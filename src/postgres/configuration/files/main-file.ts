@@ -25,7 +25,7 @@ export interface MainFileContent {
   readonly version: ServerVersion
   readonly originalUmask: number
   /** The running server was not started by the agent, and reads another postgresql.conf, such as Debian's in /etc, until it restarts. */
-  readonly isReadElsewhere: boolean
+  readonly readsOtherMainFile: boolean
   /** The agent manages `synchronous_standby_names`, as in synchronous mode, and so removes a value that ALTER SYSTEM has set. */
   readonly ownsSyncNames: boolean
   /** The paths of the files that apply to the running server only (running-server-file.ts). */
@@ -110,7 +110,7 @@ async function originalInDataDirectory({ postgresql }: Config): Promise<string |
  * without a primary.
  */
 async function replaceInAutoConf(
-  { config, isReadElsewhere, ownsSyncNames }: MainFileContent,
+  { config, readsOtherMainFile, ownsSyncNames }: MainFileContent,
   agentSettings: readonly Parameter[],
   log: Log,
 ): Promise<void> {
@@ -121,7 +121,7 @@ async function replaceInAutoConf(
     // commit.
     const ownsLine = ownsSyncNames || present.includes(STRICT_PLACEHOLDER)
     const isOwned = (name: string): boolean => isRecoverySetting(name) || (ownsLine && isSyncNames(name))
-    const text = withLinesReplaced(present, isReadElsewhere ? agentSettings : [], isOwned)
+    const text = withLinesReplaced(present, readsOtherMainFile ? agentSettings : [], isOwned)
     if (text === present) return
     await replaceFile(path, text, await fileModeFor(path, config.postgresql.dataDir, 0o077))
     // The values are left out, because a command or a connection string can hold a secret.
@@ -130,7 +130,7 @@ async function replaceInAutoConf(
     if (removed.length > 0)
       log.warning(`Removed ${removed.join(', ')} from ${path}: only the agent makes recovery settings`)
     // The last comparison tests whether the old file had a line for `synchronous_standby_names`.
-    if (ownsSyncNames && !isReadElsewhere && withLinesReplaced(present, [], isSyncNames) !== present)
+    if (ownsSyncNames && !readsOtherMainFile && withLinesReplaced(present, [], isSyncNames) !== present)
       log.warning(`Removed ${SYNC_NAMES} from ${path}: in synchronous mode only the agent sets it`)
   } catch (error) {
     if (await exists(path)) log.error(`Failed to replace the agent's settings in ${path}: ${errorText(error)}`)

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import type { Observation } from '../../../ports/postgres-sql.ts'
 import { recoverySettingsFromLines } from '../../core/recovery-difference.ts'
 import { wrapRestoreCommand } from '../../restore-command/wrapper.ts'
-import { newConfigurationState } from '../state.ts'
+import { ConfigurationState } from '../state.ts'
 import type { RecoverySettings } from '../wanted/following.ts'
 import { parametersFrom } from '../wanted/parameters.ts'
 import { RecoveryCheck } from './recovery-check.ts'
@@ -36,8 +36,8 @@ function standby(t: { after(end: () => void): void }) {
     written: null as string | null,
   }
   const server = { identity: '7@1', state: 'running', reloadedAt: null as number | null }
-  const state = newConfigurationState()
-  state.chooseRecovery(new Map())
+  const state = new ConfigurationState()
+  state.recovery = new Map()
   const files = {
     dataDir,
     majorVersion: 150000,

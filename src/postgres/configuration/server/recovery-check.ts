@@ -101,11 +101,10 @@ export class RecoveryCheck {
     const server = this.#serverKey
     if (this.#lastWanted?.server !== server) {
       // This is the first check of this postmaster. A difference counts as the DBA's doing in two cases:
-      // - ALTER SYSTEM has set a recovery parameter. This is not checked if the server reads another postgresql.conf than the agent's
-      //   (`isReadElsewhere`).
+      // - ALTER SYSTEM has set a recovery parameter. This is not checked if the server reads another postgresql.conf than the agent's.
       // - It counted so for the previous postmaster, the wanted settings are the same, and postgresql.conf is still this member's own.
       const alterSystemSettings = settingsIn(
-        files.state.isReadElsewhere ? null : await readText(autoConfPath(files.config())),
+        files.state.readsOtherMainFile ? null : await readText(autoConfPath(files.config())),
       )
       const stillBlamesDba =
         this.#lastWanted?.text === wantedText && this.#lastWanted.blamesDba && (await this.#hasOwnFile())
