@@ -154,7 +154,7 @@ export const TABLE: readonly Row[] = [
     files: [
       'src/dcs/etcd3/contract.etcd',
       'src/backup/tools/pgbackrest.pg',
-      'src/postgres/monitoring/observation.pg',
+      'src/postgres/sessions/observation.pg',
       'src/router/pgbouncer/pooler.pg',
     ],
     needs: [...MACHINE, 'oldest versions'],

@@ -210,7 +210,8 @@ test('after an interrupted rewind, PostgreSQL is never started on half-rewound d
 
 test('if moving half-rewound data aside is interrupted, the data are not lost and PostgreSQL is not started on them', () =>
   interruptEverywhere({
-    prepare: () => onThreeDisks().then(() => agent().unfinishedMarker().write({ kind: 'rewind', fingerprint: '', timeline: 2 })),
+    prepare: () =>
+      onThreeDisks().then(() => agent().unfinishedMarker().write({ kind: 'rewind', fingerprint: '', timeline: 2 })),
     run: async () => /moved aside/.test((await agent().guard.startForbidden(true)) ?? ''),
     async check(_, hadError) {
       assert.equal(await started(), 'nothing')

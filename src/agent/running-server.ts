@@ -7,9 +7,9 @@ import { basename, dirname } from 'node:path'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { isAlwaysCopied, type ServerSetting } from '../config/generated.ts'
 import { withoutCommitWait } from '../postgres/configuration/wanted/preload-libraries.ts'
-import { SERVER_SETTINGS } from '../postgres/monitoring/server-settings.ts'
 import { readPostmasterFile } from '../postgres/processes/postmaster-file.ts'
 import { executableOf } from '../postgres/processes/process-table.ts'
+import { SERVER_SETTINGS } from '../postgres/sessions/server-settings.ts'
 
 /** An error for the user about a running server that cannot be queried, or does not reveal a needed fact. */
 export class UnknownServerError extends Error {}

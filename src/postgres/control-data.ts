@@ -100,3 +100,17 @@ export function walSizes(control: ControlData | null): WalSizes {
     segmentBytes: Number(control?.items['Bytes per WAL segment']) || 16 * 2 ** 20,
   }
 }
+
+/**
+ * The parameters that a hot standby must set at least as high as its control file records them. Otherwise it refuses to start, or pauses replay.
+ */
+export const CONTROL_FILE_MINIMA: readonly {
+  readonly name: string
+  readonly item: string
+}[] = [
+  { name: 'max_connections', item: 'max_connections setting' },
+  { name: 'max_prepared_transactions', item: 'max_prepared_xacts setting' },
+  { name: 'max_locks_per_transaction', item: 'max_locks_per_xact setting' },
+  { name: 'max_worker_processes', item: 'max_worker_processes setting' },
+  { name: 'max_wal_senders', item: 'max_wal_senders setting' },
+]

@@ -15,7 +15,8 @@ import type {
   TimelineHistory,
 } from '../ports/postgres-data.ts'
 import type { Context } from './context.ts'
-import { readControlData } from './control-data.ts'
+import { peekClusterState, readControlData } from './control-data.ts'
+import type { PromotionSigns } from './core/hands-off.ts'
 import { moveDataDirectoryAside } from './data-change/move-aside.ts'
 import { removeDataDirectory } from './data-change/remove.ts'
 import { dataDirectoryModes, errorText, exists, inspectDataDirectory, updateFile } from './files.ts'
@@ -152,4 +153,18 @@ export async function signalRecovery(
 ): Promise<void> {
   if (file) await updateFile(join(dataDir, file), '', (await dataDirectoryModes(dataDir)).file)
   for (const other of RECOVERY_FILES) if (other !== file) await rm(join(dataDir, other), { force: true })
+}
+
+/**
+ * Finds out from the data directory whether a standby is being promoted or has left recovery, as after a DBA's `pg_ctl promote`. It reads the files
+ * in the order in which a promotion changes them, so that a promotion that goes on meanwhile is not missed.
+ */
+export async function promotionSigns(dataDir: string): Promise<PromotionSigns> {
+  const has = (name: string): Promise<boolean> => exists(join(dataDir, name))
+  const isRequested = await has('promote')
+  if (await has('standby.signal')) return { isRequested, hasLeftRecovery: false }
+  if (!(await has('recovery.signal'))) return { isRequested, hasLeftRecovery: true }
+  // A server that was promoted with both signal files keeps recovery.signal, so the control file decides.
+  const state = await peekClusterState(dataDir)
+  return { isRequested, hasLeftRecovery: ['in production', 'shutting down', 'shut down'].includes(state ?? '') }
 }

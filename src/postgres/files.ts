@@ -6,6 +6,7 @@ import type { FileHandle, FileReadResult } from 'node:fs/promises'
 import { lstat, open, readdir, realpath, stat } from 'node:fs/promises'
 import { dirname, join, relative, sep } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
+import type { Config } from '../config/types.ts'
 import { ForeignFileError } from '../files/own-file.ts'
 import { isPrivateFolder } from '../files/own-folder.ts'
 import { putFile } from '../files/put-file.ts'
@@ -156,4 +157,12 @@ export async function unusedDirectories(places: readonly string[]): Promise<stri
     if (entries?.length === 0) free.push(place)
   }
   return free
+}
+
+export function mainFilePath(config: Config): string {
+  return join(config.postgresql.configDir, `${config.postgresql.configBaseName}.conf`)
+}
+
+export function autoConfPath(config: Config): string {
+  return join(config.postgresql.dataDir, 'postgresql.auto.conf')
 }

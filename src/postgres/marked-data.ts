@@ -9,9 +9,8 @@ import { whileMeasuring } from '../pg-tools/measuring.ts'
 import type { Context } from './context.ts'
 import { peekClusterState, peekSystemIdentifier, peekUpdateTime } from './control-data.ts'
 import { judgeDataOrigin, type MarkedFacts, type MarkerWriter, type OriginFacts } from './core/start-verdict.ts'
-import { errorCode, exists, inspectDataDirectory, readText } from './files.ts'
+import { errorCode, exists, inspectDataDirectory, readText, unusedDirectories } from './files.ts'
 import { type CopyWork, type Marker, rewindState, type UnfinishedWork } from './unfinished-work.ts'
-import { unusedDirectories } from './files.ts'
 
 interface ControlFile {
   /** Identifies this very file. `null`: the file system keeps no creation time, and an inode number alone is soon used again. */

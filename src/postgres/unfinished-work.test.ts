@@ -139,7 +139,11 @@ function guardAt(now: { value: number }) {
   const clock: Clock = { ...systemClock, now: () => now.value as Instant }
   const config = () => ({ postgresql: { dataDir } }) as Config
   const problems = new MemberProblems()
-  return { guard: new StartGuard({ config, note, clock, log, problems }, { isAlive: () => false }), log, problems }
+  return {
+    guard: new StartGuard({ config, unfinishedMarker: note, clock, log, problems }, { isAlive: () => false }),
+    log,
+    problems,
+  }
 }
 
 test('without a marker a server may start', async () => {
@@ -194,7 +198,7 @@ test('without a leader, neither the data nor the tablespaces of an unfinished co
 })
 
 test('the remains of a failed bootstrap are moved aside even without a leader, but other data that have replaced them are not', async () => {
-  const context = { clock: systemClock, config: () => ({ postgresql: { dataDir } }) as Config, note }
+  const context = { clock: systemClock, config: () => ({ postgresql: { dataDir } }) as Config, unfinishedMarker: note }
   const control = join(dataDir, 'global', 'pg_control')
   const replace = (): Promise<void> => writeFile(`${control}.new`, 'x').then(() => rename(`${control}.new`, control))
   const { guard } = guardAt({ value: 0 })

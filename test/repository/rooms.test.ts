@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { HA_PARTS, orderViolations } from './ha-order.ts'
+import { ORDERS, orderViolations, PARTS } from './order.ts'
 import { importCycles, ROOMS, violations } from './rooms.ts'
 
 test('every source folder imports only from the folders and packages that rooms.ts allows for it', () => {
@@ -51,8 +51,10 @@ test('the allowed imports between folders form no cycle', () => {
   for (const room of Object.keys(ROOMS)) below(room.replace(/^src\//, ''), [])
 })
 
-test('the parts of src/ha import each other only in the order of ha-order.ts, which names no part that is gone', () => {
-  const files = sourcesIn('src/ha').filter((file) => !file.endsWith('.test.ts'))
+test('the parts of src/ha and src/postgres import each other only in the order of order.ts, which names no part that is gone', () => {
+  const files = Object.keys(ORDERS)
+    .flatMap(sourcesIn)
+    .filter((file) => !file.endsWith('.test.ts'))
   assert.ok(files.length > 30, 'the sources were found')
   const found = files.flatMap((file) => orderViolations(file, readFileSync(file, 'utf8')))
   assert.deepEqual(
@@ -60,7 +62,7 @@ test('the parts of src/ha import each other only in the order of ha-order.ts, wh
     [],
   )
   assert.deepEqual(
-    HA_PARTS.filter(({ path }) => !existsSync(path)),
+    PARTS.filter(({ path }) => !existsSync(path)),
     [],
   )
 })
@@ -79,6 +81,18 @@ test('the order check refuses an import from a higher part of src/ha, and a type
   ]
   for (const [file, source, expected] of cases)
     assert.match(orderViolations(`src/ha/${file}`, source)[0]?.because ?? 'allowed', expected, file)
+})
+
+test('the order check applies the same rule to src/postgres', () => {
+  const verdict = (file: string, source: string): string =>
+    orderViolations(`src/postgres/${file}`, source)[0]?.because ?? 'allowed'
+  assert.match(
+    verdict('wal/x.ts', "import { x } from '../sessions/x.ts'"),
+    /may not import from src\/postgres\/sessions/,
+  )
+  assert.match(verdict('wal/x.ts', "import type { X } from '../rewind/x.ts'"), /may not import from/)
+  assert.equal(verdict('wal/x.ts', "import type { X } from '../sessions/x.ts'"), 'allowed')
+  assert.equal(verdict('rewind/x.ts', "import { x } from '../wal/x.ts'"), 'allowed')
 })
 
 test('no files of src, bench or scripts import each other in a cycle, not even for types', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { later } from '../../cluster/time.ts'
 import { Scene } from '../../ha/testing/scene.ts'
-import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
+import type { SqlSessions } from '../../postgres/sessions/sql-sessions.ts'
 import { lookupRepair } from './lookup-repair.ts'
 
 test('a promoted standby replaces the lookup only when its clients have had ten minutes to connect', async () => {

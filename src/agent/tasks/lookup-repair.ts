@@ -8,8 +8,8 @@ import { withBudget } from '../../ports/clock.ts'
 import type { Insight } from '../../ports/insight.ts'
 import type { Job, TaskOutcome } from '../../ports/scheduler.ts'
 import { failureText, queryOnce, type SqlOutcome } from '../../postgres/connection/sql.ts'
-import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
 import { lookupFaults } from '../../postgres/monitoring/latent-faults.ts'
+import type { SqlSessions } from '../../postgres/sessions/sql-sessions.ts'
 
 const LIMIT_MS = 10_000
 /** A promotion leaves no session of a writer, and a router opens one only on demand. PgBouncer keeps an idle one this long. */

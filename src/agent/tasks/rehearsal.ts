@@ -9,9 +9,9 @@ import type { Ha } from '../../ha/world.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { TaskOutcome } from '../../ports/scheduler.ts'
 import { upstreamKeywords } from '../../postgres/connection/credentials.ts'
-import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
 import { type TrialLoginResult, tryReplicationLogin } from '../../postgres/connection/trial-login.ts'
 import { hasAccessByRole } from '../../postgres/monitoring/access-rules.ts'
+import type { SqlSessions } from '../../postgres/sessions/sql-sessions.ts'
 
 const MINUTE = 60_000
 const LOGIN_MS = 5000

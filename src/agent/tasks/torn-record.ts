@@ -4,7 +4,7 @@ import { LEAST_SEGMENT_BYTES } from '../../cluster/wal/wal-segment.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { failureText } from '../../postgres/connection/sql.ts'
-import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
+import type { SqlSessions } from '../../postgres/sessions/sql-sessions.ts'
 
 /*
  * A primary that crashes may leave a torn record: a WAL record that breaks off at the end of segment N. A primary whose disk is full nearly always

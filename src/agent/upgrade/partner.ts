@@ -8,7 +8,7 @@ import { remoteMember } from '../../ha/upstream.ts'
 import { freshCycle } from '../../ha/view-loading.ts'
 import type { Ha } from '../../ha/world.ts'
 import type { FormerData } from '../../postgres/clone/replacement.ts'
-import { askUpstream, type UpstreamContext } from '../../postgres/connection/ask-upstream.ts'
+import { askUpstream, type UpstreamContext } from '../../postgres/connection/upstream.ts'
 import {
   isUpgradeFinalAtPartner,
   SAVED_CONFIGURATION,

@@ -2,7 +2,7 @@
  * The settings of every session that Matriarch or one of its tools opens for its own work. A site's default, such as a short `statement_timeout` or
  * another `search_path`, must not break those sessions. The settings are sent with the login, so they take precedence over the defaults of the
  * server, the database and the role, and already apply to a login trigger. They also hide the server's values from that session: read those with
- * `SERVER_SETTINGS` (src/postgres/monitoring/server-settings.ts), not from pg_settings.
+ * `SERVER_SETTINGS` (src/postgres/sessions/server-settings.ts), not from pg_settings.
  */
 
 export interface SessionTarget {

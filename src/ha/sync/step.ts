@@ -217,7 +217,7 @@ async function revokeAfterOverride(c: SyncScope): Promise<boolean> {
 /*
  * The old primary may have died while it sent a WAL record that begins in segment N and continues in N+1. The new timeline then forks before that
  * incomplete (torn) record, in segment N. A standby that has received the record's first part asks for the new timeline only from segment N+1 on,
- * so it lacks the new WAL in segment N (src/postgres/wal/fork-gap.ts). It still confirms commits, and PostgreSQL would count that.
+ * so it lacks the new WAL in segment N (src/postgres/sessions/fork-gap.ts). It still confirms commits, and PostgreSQL would count that.
  *
  * Invariant: after a promotion at a torn record, a placeholder in `synchronous_standby_names` blocks commits until the agent has seen standbys stream
  * without that gap.

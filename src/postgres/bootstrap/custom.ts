@@ -2,7 +2,7 @@ import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import type { CustomBootstrap } from '../configuration/files/main-file.ts'
-import { parametersFrom } from '../configuration/wanted/parameters.ts'
+import { parametersFrom } from '../parameters.ts'
 
 /** Keys of a custom bootstrap method's section that are not handed to the command. */
 const NOT_PASSED = 'command no_params keep_existing_recovery_conf recovery_conf scope datadir'.split(' ')

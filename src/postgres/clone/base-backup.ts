@@ -1,22 +1,21 @@
+import { randomBytes } from 'node:crypto'
 import type { Config } from '../../config/types.ts'
 import type { Upstream } from '../../ports/upstream.ts'
+import { successorOf } from '../../ports/upstream.ts'
+import { askAsStandby } from '../connection/upstream.ts'
 import type { Context } from '../context.ts'
 import { failureLineOf } from '../tools/command-runner.ts'
 import { runSourceTool, type SourceTool } from '../tools/source-tool.ts'
-import type { CopyJob } from './methods.ts'
-import type { MethodResult } from './methods.ts'
-import { majorOf } from '../version.ts'
-import { binaryVersion } from '../version.ts'
 import { toolArguments } from '../tools/tool-options.ts'
-import { randomBytes } from 'node:crypto'
-import { emptyDataDirectory } from './methods.ts'
-import { walDirectoryOf } from './outside-places.ts'
-import { waldirArguments } from './outside-places.ts'
-import { prepareOutsideDirectories } from './outside-places.ts'
-import { COPY_MARKER } from './methods.ts'
-import { emptyOutsideDirectories } from './outside-places.ts'
-import { successorOf } from '../../ports/upstream.ts'
-import { askAsStandby } from '../connection/ask-upstream.ts'
+import { binaryVersion, majorOf } from '../version.ts'
+import type { CopyJob, MethodResult } from './methods.ts'
+import { COPY_MARKER, emptyDataDirectory } from './methods.ts'
+import {
+  emptyOutsideDirectories,
+  prepareOutsideDirectories,
+  walDirectoryOf,
+  waldirArguments,
+} from './outside-places.ts'
 
 const RETRY_AFTER_MS = 5000
 

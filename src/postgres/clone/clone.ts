@@ -14,29 +14,24 @@ import type {
 import type { Upstream } from '../../ports/upstream.ts'
 import { upstreamKeywords } from '../connection/credentials.ts'
 import { failureText } from '../connection/sql.ts'
+import { askAsStandby, UpstreamQueries } from '../connection/upstream.ts'
 import { peekSystemIdentifier } from '../control-data.ts'
 import { syncData } from '../data-change/sync-data.ts'
 import { clearWalLinkRecord } from '../data-change/wal-link.ts'
 import { errorText, exists } from '../files.ts'
-import { UpstreamQueries } from '../rewind/source.ts'
 import { writeIncompleteWalFile } from '../wal/incomplete-wal-marker.ts'
-import { keepsData, methodNames, methodSection, needsNoSource } from './methods.ts'
+import { copyByBaseBackup } from './base-backup.ts'
+import { copyByCommand } from './custom-method.ts'
+import type { CopyJob, CopyParts } from './methods.ts'
+import { COPY_MARKER, keepsData, methodNames, methodSection, needsNoSource } from './methods.ts'
 import { searchWal } from './missing-wal.ts'
 import { finishSettingAside, isDiskFull, oldDirectories } from './old-data.ts'
 import { emptyOutsideDirectories } from './outside-places.ts'
 import { BackupProgress } from './progress.ts'
 import { OldDataKeeper } from './replacement.ts'
-import type { CopyParts } from './methods.ts'
-import { askAsStandby } from '../connection/ask-upstream.ts'
-import { COPY_MARKER } from './methods.ts'
-import type { CopyJob } from './methods.ts'
-import { copyByBaseBackup } from './base-backup.ts'
-import { copyByCommand } from './custom-method.ts'
-
 
 /** The SQLSTATE `cannot_connect_now` means that the server is starting, stopping or recovering. */
 const NOT_READY = '57P03'
-
 
 /**
  * Makes this member a copy of another server. It tries the replica methods of `create_replica_methods` in order: pg_basebackup, or the user's own
@@ -177,7 +172,9 @@ export class ReplicaCopies implements Copies {
     const methods = keywords ? names : names.filter((name) => needsNoSource(config, name))
     const makeRoom = (method: string): Promise<string> => this.#makeRoom(request, config, method, signal)
     const job = { parts, config, keywords, upstream, systemIdentifier, progress: this.#progress, makeRoom }
-    return parts.passwordFile.withTemporaryFile(keywords, (env) => this.#firstThatWorks(methods, { ...job, env }, signal))
+    return parts.passwordFile.withTemporaryFile(keywords, (env) =>
+      this.#firstThatWorks(methods, { ...job, env }, signal),
+    )
   }
 
   async #firstThatWorks(methods: readonly string[], job: CopyJob, signal: AbortSignal): Promise<string | null> {

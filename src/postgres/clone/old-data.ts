@@ -15,7 +15,7 @@ import {
 import { removeSynced } from '../data-change/remove.ts'
 import { recordWalLinkTarget } from '../data-change/wal-link.ts'
 import { processIds } from '../processes/process-table.ts'
-import { readSpace } from '../wal-space/wal-disk.ts'
+import { readSpace } from '../wal/wal-disk.ts'
 
 /*
  * A new copy can fail, or lose its source, so a member's old data are renamed beforehand instead of deleted. With the suffix `.replaced-<time>` the

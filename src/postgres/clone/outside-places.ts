@@ -4,15 +4,14 @@ import { join, normalize } from 'node:path'
 import type { PostgresqlConfig } from '../../config/types.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { askUpstream } from '../connection/ask-upstream.ts'
+import { askUpstream } from '../connection/upstream.ts'
 import type { Context } from '../context.ts'
 import { renameAside } from '../data-change/move-aside.ts'
 import { removeSynced } from '../data-change/remove.ts'
 import { recordedWalLinkTarget } from '../data-change/wal-link.ts'
-import { errorText } from '../files.ts'
+import { errorText, unusedDirectories } from '../files.ts'
 import { processIds } from '../processes/process-table.ts'
 import { newWalDirectoryPath } from '../wal/wal-place.ts'
-import { unusedDirectories } from '../files.ts'
 
 /*
  * A "place" is a tablespace or WAL directory outside the data directory. pg_basebackup writes tablespaces first, to the paths that they have at the
@@ -35,7 +34,6 @@ export function walDirectoryOf(args: readonly string[]): string | null {
   return option === undefined ? null : normalize(option.slice(option.indexOf('=') + 1))
 }
 
-
 /**
  * Sets leftover WAL and tablespace directories aside, because pg_basebackup with these `args` needs them empty. The
  * tablespaces are left out if none of the agent's users may query the source for them.
@@ -57,7 +55,6 @@ export async function prepareOutsideDirectories(
   for (const place of tablespaces) await setOldTablespaceAside(context, upstream, place, signal)
   return unusedDirectories([...tablespaces, ...(wal === null ? [] : [wal])])
 }
-
 
 /** `--tablespace-mapping=OLD=NEW`; a `=` within a path is written `\=`. */
 function mappingOf(arg: string): [string, string][] {

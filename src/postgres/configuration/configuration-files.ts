@@ -11,19 +11,19 @@ import type { Upstream } from '../../ports/upstream.ts'
 import type { Listening } from '../connection/local-address.ts'
 import { listeningOf } from '../connection/local-address.ts'
 import { queryOnce, textColumn } from '../connection/sql.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { type WriteReason, type WriteScope, writeScope } from '../core/hands-off.ts'
 import { planSettings, type Setting, type SettingVerdict, settingsToTry } from '../core/settings-plan.ts'
 import { inheritsSyncNames, type SyncNamesFacts } from '../core/sync-names.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { signalRecovery } from '../data-directory.ts'
-import { errorText, exists, fileModeFor, readText } from '../files.ts'
+import { errorText, exists, fileModeFor, mainFilePath, readText } from '../files.ts'
+import { type Parameters, parametersFrom, valueOf, withParameters } from '../parameters.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import type { StartGuard } from '../rewind/start-guard.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
+import { ANSWER_MS, type BinaryFacts, binaryFacts } from '../tools/binary-facts.ts'
 import type { CallbackRunner } from '../tools/callbacks.ts'
 import { dataDirectoryVersion, majorOf, type ServerVersion } from '../version.ts'
-import { ANSWER_MS, type BinaryFacts, binaryFacts } from './checks/binary-facts.ts'
 import { InstalledVersion } from './checks/installed-version.ts'
 import { LastGoodParameters } from './checks/last-good.ts'
 import { SettingTrials } from './checks/trials.ts'
@@ -46,13 +46,12 @@ import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } 
 import { CommitWaitLibrary } from './files/commit-wait-library.ts'
 import { provideDirectories } from './files/directories.ts'
 import { printAccessFile, settingsIn } from './files/layout.ts'
-import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './files/main-file.ts'
+import { type CustomBootstrap, SYNC_NAMES, writeMainFile } from './files/main-file.ts'
 import { ManagedFiles } from './files/managed-files.ts'
 import { StandbyNamesFile } from './files/standby-names-file.ts'
 import { ConfigurationState } from './state.ts'
 import { planRecoveryStart } from './wanted/control-file-minima.ts'
 import { type RecoverySettings, recoverySettingsFor } from './wanted/following.ts'
-import { type Parameters, parametersFrom, valueOf, withParameters } from './wanted/parameters.ts'
 import { SESSION_LIBRARIES } from './wanted/preload-libraries.ts'
 import {
   STANDBY_SLOTS,
@@ -70,7 +69,8 @@ export interface ConfigurationParts extends Context {
   readonly server: WatchedServer
   readonly sql: SqlSessions
   readonly dataDirectory: LocalDataDirectory
-  readonly guard: StartGuard
+  /** @returns why the marker of unfinished work forbids a start */
+  readonly guard: { startForbidden(following: boolean): Promise<string | null> }
 }
 
 export interface LaunchPlan extends Listening {
@@ -237,7 +237,10 @@ export class ConfigurationFiles {
   updateSyncNamesInForce(): void {
     const { parameters } = this.computeParameters()
     const changes = [SYNC_NAMES, STANDBY_SLOTS].map((name) => [name, valueOf(parameters, name) ?? null] as const)
-    this.#inForce = { ...this.inForce, parameters: withParameters(this.inForce.parameters, Object.fromEntries(changes)) }
+    this.#inForce = {
+      ...this.inForce,
+      parameters: withParameters(this.inForce.parameters, Object.fromEntries(changes)),
+    }
   }
 
   // -- a start

@@ -11,14 +11,15 @@ import { isRecoverySetting } from '../core/recovery-names.ts'
 import { humanForm } from '../core/setting-values.ts'
 import { type LiveSetting, type SettingVerdict, strongestAction } from '../core/settings-plan.ts'
 import { inheritsSyncNames, mayCommitAlone, type SyncNamesFacts } from '../core/sync-names.ts'
-import { errorText, exists, isSameFile } from '../files.ts'
+import { errorText, exists, isSameFile, mainFilePath } from '../files.ts'
+import { type Parameters, valueOf } from '../parameters.ts'
 import { ServerUpkeep } from '../processes/server-upkeep.ts'
 import { RefusedConfigCheck } from './checks/refusals.ts'
 import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
 import { ConfigurationDrift } from './edits/drift.ts'
 import { AlterSystemOverrides } from './edits/overrides.ts'
 import { accessFilesOf } from './files/access-files.ts'
-import { mainFilePath, SYNC_NAMES } from './files/main-file.ts'
+import { SYNC_NAMES } from './files/main-file.ts'
 import type { PostponedStep } from './phase.ts'
 import { CommitRelease } from './server/commit-release.ts'
 import {
@@ -30,7 +31,6 @@ import {
 } from './server/live-settings.ts'
 import { RecoveryCheck } from './server/recovery-check.ts'
 import type { ConfigurationState } from './state.ts'
-import { type Parameters, valueOf } from './wanted/parameters.ts'
 
 const FAILOVER_RELOAD_WINDOW_MS = 300
 
@@ -367,7 +367,10 @@ export class Configuration implements ServerConfiguration {
     // Until the agent has chosen an upstream, it keeps the server's present recovery settings, so that a write of postgresql.conf does not remove
     // them.
     const recoverySource = this.#state.readsOtherMainFile ? 'alter system' : 'agent'
-    this.#state.recovery =       settingsFrom(live, ({ name, source }) => source === recoverySource && isRecoverySetting(name))
+    this.#state.recovery = settingsFrom(
+      live,
+      ({ name, source }) => source === recoverySource && isRecoverySetting(name),
+    )
     this.#state.advance({ kind: 'standby joined' })
     if (accessChanged) this.#reload()
   }

@@ -1,14 +1,12 @@
-import type { ManagedSyncNames } from '../core/sync-names.ts'
-import type { SettingVerdict } from '../core/settings-plan.ts'
-import type { LiveSettings } from './server/live-settings.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
+import type { SettingVerdict } from '../core/settings-plan.ts'
+import type { ManagedSyncNames } from '../core/sync-names.ts'
+import type { Parameters } from '../parameters.ts'
 import type { AccessFile } from './files/access-files.ts'
-import type { Phase } from './phase.ts'
-import type { PhaseEvent } from './phase.ts'
-import { nextPhase } from './phase.ts'
 import type { CustomBootstrap } from './files/main-file.ts'
-import type { PostponedStep } from './phase.ts'
-import type { Parameters } from './wanted/parameters.ts'
+import type { Phase, PhaseEvent, PostponedStep } from './phase.ts'
+import { nextPhase } from './phase.ts'
+import type { LiveSettings } from './server/live-settings.ts'
 
 /**
  * What goes into PostgreSQL's files besides the user's configuration, and what the agent knows of those files and of

@@ -1,13 +1,7 @@
 import { isAbsolute } from 'node:path'
 import { tcpHost } from '../../cluster/text/host-port.ts'
 import type { Config } from '../../config/types.ts'
-import {
-  derivedParameters,
-  type Parameters,
-  parametersFrom,
-  valueOf,
-  withParameters,
-} from '../configuration/wanted/parameters.ts'
+import { derivedParameters, type Parameters, parametersFrom, valueOf, withParameters } from '../parameters.ts'
 
 /** The values of `listen_addresses`, `port` and `unix_socket_directories` that a server runs with. */
 export interface Listening {

@@ -4,13 +4,13 @@ import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { type Ancestry, type Timeline, timelineHex, UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import type { DivergedWalRequest } from '../../ports/postgres-recovery.ts'
+import { UpstreamQueries } from '../connection/upstream.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorCode, errorText } from '../files.ts'
-import { UpstreamQueries } from '../rewind/source.ts'
+import { forkPoint, isUndoneByPitr } from '../wal/fork.ts'
+import { type LocalWal, readLocalWal, runsFrom } from '../wal/local-wal.ts'
 import type { SegmentRun } from '../wal/waldump.ts'
-import { forkPoint, isUndoneByPitr } from './fork.ts'
-import { type LocalWal, readLocalWal, runsFrom } from './local-wal.ts'
 import { SavedWal, type WalFiles } from './saved-wal.ts'
 import { scanWal } from './scan.ts'
 import { namedTables } from './table-names.ts'
@@ -80,8 +80,11 @@ export class DivergedWalKeeper {
     // No divergence is known, but a standby may have received WAL beyond the fork point without replaying it. Such WAL begins at or after the
     // position that the control file shows as replayed (`knownEnd`), so an earlier fork point is not examined here.
     if (job.isUnreplayed) {
-      const unreplayedFork = leaderHistory && (wal.timeline === 1 || wal.history.length > 0) ? forkPoint(wal, leaderHistory) : null
-      return unreplayedFork && unreplayedFork >= wal.knownEnd ? this.#afterFork(job, wal, unreplayedFork, leaderHistory) : null
+      const unreplayedFork =
+        leaderHistory && (wal.timeline === 1 || wal.history.length > 0) ? forkPoint(wal, leaderHistory) : null
+      return unreplayedFork && unreplayedFork >= wal.knownEnd
+        ? this.#afterFork(job, wal, unreplayedFork, leaderHistory)
+        : null
     }
     // Without the local history file, the fork point is known only if the divergence check has found it (`knownFork`). Nothing is then saved if the
     // leader is on the same timeline, unless the two have different histories under that timeline ID (`numberUsedTwice`).

@@ -3,9 +3,9 @@ import { isSegmentSwitch, parseEndOfWal, recordEnd } from '../../pg-tools/wal-re
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { lastErrorLine } from '../tools/command-runner.ts'
+import type { LocalWal } from '../wal/local-wal.ts'
 import type { SegmentRun } from '../wal/waldump.ts'
 import { readWal, type WalQuery } from '../wal/waldump.ts'
-import type { LocalWal } from './local-wal.ts'
 import { CommitTally } from './tally.ts'
 
 /** The time is limited because the rejoin waits for the scan. */

@@ -6,8 +6,8 @@ import type { DivergedTable } from '../../cluster/wal/diverged-wal.ts'
 import type { RelationFile } from '../../pg-tools/wal-transaction.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { askUpstream, type UpstreamContext } from '../connection/ask-upstream.ts'
 import { textColumn } from '../connection/sql.ts'
+import { askUpstream, type UpstreamContext } from '../connection/upstream.ts'
 import type { CommitTally } from './tally.ts'
 
 const LOOKUP_LIMIT_MS = 10_000

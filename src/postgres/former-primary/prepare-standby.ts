@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { dataDirectoryModes, errorText, exists, readText, replaceFile } from '../files.ts'
-import { dropConflictSlot, hasConflictSlot } from '../slots/conflict-slot.ts'
+import { dropConflictSlot, hasConflictSlot } from './conflict-slot.ts'
 import { findLeftovers } from './leftover-files.ts'
 import { type PlannedLaunch, type ReplayParts, replayOwnWal } from './replay.ts'
 

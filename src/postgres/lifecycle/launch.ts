@@ -5,10 +5,10 @@
 import type { Observed } from '../../cluster/reports/member-problem.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { CallbackName, Callbacks } from '../../ports/postgres.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import type { Postmaster, WatchedServer } from '../processes/watched-server.ts'
 import type { StartLog } from '../server-log/start-log.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 
 interface LaunchParts extends Pick<Context, 'clock' | 'log' | 'problems'> {
   readonly server: WatchedServer

@@ -1,6 +1,6 @@
 import { parseInteger } from '../../cluster/text/values.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
-import { CONTROL_FILE_MINIMA } from '../configuration/wanted/control-file-minima.ts'
+import { CONTROL_FILE_MINIMA } from '../control-data.ts'
 import type { LifecycleParts } from './start.ts'
 
 /** The longest wait. It allows for a restart of the leader, after which a standby reconnects within `wal_retrieve_retry_interval` (5 s). */

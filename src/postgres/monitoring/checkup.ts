@@ -7,8 +7,8 @@ import type { ServerCheckup } from '../../ports/checkup.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { librariesIn, MISSING_LIBRARIES } from '../configuration/wanted/preload-libraries.ts'
 import { failureText, queryOnce, type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
-import { NOT_THE_SERVERS_SLOT } from '../slots/conflict-slot.ts'
+import { NOT_THE_SERVERS_SLOT } from '../former-primary/conflict-slot.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 
 const LIMIT_MS = 15_000
 const OPTIONS = '-c statement_timeout=10000 -c pg_stat_statements.track=none'

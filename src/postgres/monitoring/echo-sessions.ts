@@ -11,12 +11,11 @@ import { inOneLine } from '../../cluster/text/values.ts'
 import { inTime } from '../../ports/clock.ts'
 import type { EchoSessionState } from '../../ports/peer-lease.ts'
 import { raiseAutogroup } from '../../system/priority.ts'
-import { printConninfo } from '../connection/conninfo.ts'
+import { printConninfo, withoutSecrets } from '../connection/conninfo.ts'
 import { rewindUser, toolSession, upstreamKeywords } from '../connection/credentials.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { errorCode, errorText } from '../files.ts'
-import { withoutSecrets } from '../connection/conninfo.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 
 const LOGIN_MS = 15_000
 const REASON_MAX = 240

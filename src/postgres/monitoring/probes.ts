@@ -16,9 +16,7 @@ import {
   type ServerProbes,
   type StreamError,
 } from '../../ports/postgres-probes.ts'
-import { configuredValue } from '../configuration/checks/binary-facts.ts'
 import { askReadiness } from '../connection/readiness.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
 import { isBlockedOutsidePoll, processStat, startingProcesses } from '../processes/process-table.ts'
@@ -26,6 +24,8 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 import { readServerLog } from '../server-log/log-files.ts'
 import { logRecords } from '../server-log/records.ts'
 import { streamErrorIn } from '../server-log/stream-error.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
+import { configuredValue } from '../tools/binary-facts.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { ArchiveErrorFinder } from './archive-error.ts'
 

@@ -8,11 +8,11 @@ import { userKeywords } from '../connection/credentials.ts'
 import { configuredListening, localAddress } from '../connection/local-address.ts'
 import type { SqlOutcome } from '../connection/sql.ts'
 import { failureText, queryOnce, type SqlConnector } from '../connection/sql.ts'
+import { CommitSettingsReader, commitSettingsQuery } from '../sessions/commit-settings.ts'
+import { observationQuery, readObservation } from '../sessions/observation.ts'
+import { readSessions, SESSIONS } from '../sessions/session-list.ts'
 import { checkServer } from './checkup.ts'
-import { CommitSettingsReader, commitSettingsQuery } from './commit-settings.ts'
 import { latentFaults } from './latent-faults.ts'
-import { observationQuery, readObservation } from './observation.ts'
-import { readSessions, SESSIONS } from './session-list.ts'
 
 const LIMIT_MS = 2500
 /**

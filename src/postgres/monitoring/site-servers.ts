@@ -16,8 +16,8 @@ import type { SiteAnswer, SiteServers, SiteSql } from '../../ports/other-site.ts
 import { isLoginRefused, isServerError } from '../connection/connection.ts'
 import { rewindUser, userKeywords } from '../connection/credentials.ts'
 import { failureText, queryOnce, type SqlConnection, type SqlOutcome, textColumn } from '../connection/sql.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 
 const ANSWER_LIMIT_MS = 3000
 /** The pause after a refused login, because each one is a line in the other server's log. */

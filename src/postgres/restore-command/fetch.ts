@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { dataDirectoryModes, exists, TEMPORARY_DIRECTORY } from '../files.ts'
-import { expandWalCommand, inDataDirectory } from '../rewind/archive.ts'
+import { expandWalCommand, inDataDirectory } from '../wal/archive.ts'
 import { unwrapRestoreCommand } from './wrapper.ts'
 
 const LIMIT_MS = 30_000

@@ -4,13 +4,13 @@ import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import type { ArchiveFacts, ArchiveNeed } from '../../ports/archive-watch.ts'
 import { nextTick, withBudget } from '../../ports/clock.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
 import type { ProcessIdentity } from '../processes/process-table.ts'
 import { WatchedProcess } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import {
   isRetrying,
   killRestoreCommand,

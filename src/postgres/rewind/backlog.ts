@@ -14,9 +14,9 @@ import type { Context } from '../context.ts'
 import { peekClusterState } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
-import { archiveCommand, archiveReadySegments, archiveStatusPath, rangeText, readySegments } from './archive.ts'
-import { type CopiesParts, WalCopies } from './wal-copies.ts'
+import { archiveCommand, archiveReadySegments, archiveStatusPath, rangeText, readySegments } from '../wal/archive.ts'
 import { UnarchivedReport } from './unarchived-report.ts'
+import { type CopiesParts, WalCopies } from './wal-copies.ts'
 
 export interface BacklogParts extends CopiesParts, Pick<Context, 'problems'> {
   readonly dataDirectory: Pick<LocalDataDirectory, 'path' | 'hasBackupLabel'>
@@ -180,4 +180,3 @@ export class ArchiveBacklog {
     return ready.filter((_, i) => isThere[i])
   }
 }
-

@@ -6,7 +6,7 @@ import type { Context } from '../context.ts'
 import { parseControlData } from '../control-data.ts'
 import { stoppedPosition } from '../core/stopped-position.ts'
 import type { RunOptions } from '../tools/command-runner.ts'
-import { expandWalCommand } from './archive.ts'
+import { expandWalCommand } from '../wal/archive.ts'
 import { missingSegment } from './pg-rewind.ts'
 import { shutdownCheckpointEnd } from './position.ts'
 

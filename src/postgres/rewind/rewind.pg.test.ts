@@ -15,7 +15,7 @@ import { readPostmasterFile } from '../processes/postmaster-file.ts'
 import { processStat } from '../processes/process-table.ts'
 import { fetchFromArchive } from '../restore-command/fetch.ts'
 import { Commands } from '../tools/command-runner.ts'
-import { archiveReadySegments } from './archive.ts'
+import { archiveReadySegments } from '../wal/archive.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()

@@ -20,7 +20,7 @@ import type { Upstream } from '../../ports/upstream.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import type { ConnectionKeywords } from '../connection/conninfo.ts'
 import { rewindUser, upstreamKeywords } from '../connection/credentials.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
+import { UpstreamQueries } from '../connection/upstream.ts'
 import type { Context } from '../context.ts'
 import { C_LOCALE } from '../control-data.ts'
 import {
@@ -39,19 +39,17 @@ import { examineFormerPrimary } from '../former-primary/prepare-standby.ts'
 import { removeEmptyLockFiles } from '../lifecycle/empty-lock-files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import { lastErrorLine } from '../tools/command-runner.ts'
 import { BEYOND_REPAIR, dataFingerprint, rewindState, rewindWork } from '../unfinished-work.ts'
+import { archiveCommand, archiveSegment, readySegments } from '../wal/archive.ts'
 import { readIncompleteWalFile, writeIncompleteWalFile } from '../wal/incomplete-wal-marker.ts'
 import { measureByLengths, measureWal } from '../wal/measure-wal.ts'
-import { startingPosition } from '../wal/starting-position.ts'
-import { archiveCommand, archiveSegment, readySegments } from './archive.ts'
 import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
 import { compareWal } from './compare-wal.ts'
-import { findLastChange } from './last-change.ts'
 import { hasBegunToWrite, keepingRedoWal, runPgRewind } from './pg-rewind.ts'
-import { shutdownCheckpointEnd } from './position.ts'
+import { findLastChange, shutdownCheckpointEnd, startingPosition } from './position.ts'
 import { singleUserRecovery } from './single-user.ts'
-import { UpstreamQueries } from './source.ts'
 import type { StartGuard } from './start-guard.ts'
 
 export interface RecoveryParts extends Context {
@@ -203,7 +201,9 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
       upstream.kind === 'remote' ? await this.ensureCheckpointOn(upstream, found.timeline, signal) : null
     if (checkpointFailure) return { kind: 'postponed', reason: checkpointFailure }
     // pg_rewind destroys unarchived WAL. A half-rewound directory has the source's `archive_status` files instead.
-    const whyUnarchived = (await this.#parts.unfinishedMarker().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
+    const whyUnarchived = (await this.#parts.unfinishedMarker().read())
+      ? null
+      : await this.#parts.backlog.beforeRewind(signal)
     if (whyUnarchived !== null) return { kind: 'postponed', reason: whyUnarchived }
     if ((await this.#needsCrashRecovery(signal)) && (await this.recoverSingleUser(signal)) === 'failed') {
       await files.configureAsStandby(upstream, signal)
@@ -324,7 +324,8 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
   async recoverSingleUser(signal: AbortSignal): Promise<'done' | 'failed'> {
     try {
       await this.#parts.guard.cleanUpEarlierAgent()
-      if (await this.#parts.unfinishedMarker().read()) throw new Error('pg_rewind was cut off while it was changing the data')
+      if (await this.#parts.unfinishedMarker().read())
+        throw new Error('pg_rewind was cut off while it was changing the data')
       await this.#parts.files.removeRecoverySettings()
       await removeEmptyLockFiles(this.#parts, null)
       await this.#parts.server.endOrphans()

@@ -15,14 +15,14 @@ import { checkOwnFolder, ownFolder } from '../../files/own-folder.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
-import { valueOf } from '../configuration/wanted/parameters.ts'
 import type { Context } from '../context.ts'
 import { peekSystemIdentifier } from '../control-data.ts'
 import { copyDurably, saveLimit } from '../diverged/saved-wal.ts'
 import { errorText, exists, syncDirectory } from '../files.ts'
+import { valueOf } from '../parameters.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { fetchFromArchive } from '../restore-command/fetch.ts'
-import { archiveCommand, archiveSegment, archiveStatusPath, rangeText, readySegments } from './archive.ts'
+import { archiveCommand, archiveSegment, archiveStatusPath, rangeText, readySegments } from '../wal/archive.ts'
 
 export interface CopiesParts extends Pick<Context, 'config' | 'commands' | 'clock' | 'log'> {
   readonly server: Pick<WatchedServer, 'role' | 'state' | 'watchSignal'>

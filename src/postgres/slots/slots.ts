@@ -18,7 +18,6 @@ import { ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { ReplicationSlots } from '../../ports/postgres-settings.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { Configuration } from '../configuration/configuration.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import {
   awaitsPromotion,
@@ -29,6 +28,7 @@ import {
 } from '../core/wanted-slots.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import { mustDisableSlotSync } from './failover-slots.ts'
 import { type GivenUpSlots, slotRecords, withGapsOfGivenUpSlots } from './gaps.ts'
 import { type PlanInput, planSlots } from './plan.ts'

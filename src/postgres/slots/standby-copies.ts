@@ -7,11 +7,11 @@ import { printNames } from '../../cluster/text/values.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { type LogicalSlot, needsFeedback, type SlotSituation, topOfChain } from '../core/wanted-slots.ts'
 import { errorText } from '../files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import {
   copyObstacle,
   MAX_FETCHED_WAL_BYTES,

@@ -3,9 +3,9 @@ import { type Lsn, maxLsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { isGivenUp } from '../../http/failure.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import { failureText, queryOnce, type SqlConnection, type SqlFailure, type SqlOutcome } from '../connection/sql.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import type { LogicalSlot } from '../core/wanted-slots.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import type { SlotStep } from './plan.ts'
 
 type Parts = Pick<Context, 'clock' | 'log'> & { readonly sql: SqlSessions }

@@ -4,14 +4,13 @@
  */
 import { elapsedMs } from '../../cluster/time.ts'
 import { successorOf, type Upstream } from '../../ports/upstream.ts'
-import { type ConnectionKeywords, printConninfo } from '../connection/conninfo.ts'
+import { type ConnectionKeywords, printConninfo, withoutSecrets } from '../connection/conninfo.ts'
 import { toolSession } from '../connection/credentials.ts'
 import type { Context } from '../context.ts'
 import { judgeSilence, type SourceToolName } from '../core/silent-source.ts'
 import { readText } from '../files.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import type { RunOptions, RunResult } from './command-runner.ts'
-import { withoutSecrets } from '../connection/conninfo.ts'
 
 /**
  * TCP keepalives end the connection to a source host that has rebooted. Such a host answers pg_isready again, but sends nothing more on the old

@@ -8,13 +8,24 @@ import { walFolder } from '../../pg-tools/history-files.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
 import { type TaskOutcome } from '../../ports/scheduler.ts'
 import { failureText, type SqlConnection, type SqlOutcome } from '../connection/sql.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { archiveReadySegments } from '../rewind/archive.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import type { GivenUpSlots } from '../slots/gaps.ts'
 import { isGapAcknowledged } from '../slots/gaps.ts'
+import { archiveReadySegments } from '../wal/archive.ts'
+import {
+  firstUnarchived,
+  least,
+  makeReserve,
+  RESERVE_FILE,
+  RESERVE_SEGMENTS,
+  readWalDisk,
+  reserveBytes,
+  shrinkReserve,
+  type WalDisk,
+} from '../wal/wal-disk.ts'
 import {
   type Cluster,
   freeSpaceThreshold,
@@ -26,17 +37,6 @@ import {
   type WalFacts,
   type WalVerdict,
 } from './verdict.ts'
-import {
-  firstUnarchived,
-  least,
-  makeReserve,
-  RESERVE_FILE,
-  RESERVE_SEGMENTS,
-  readWalDisk,
-  reserveBytes,
-  shrinkReserve,
-  type WalDisk,
-} from './wal-disk.ts'
 import { readWalUsers, Standstills, WAL_USERS } from './wal-users.ts'
 
 /** What `WalKeeper` needs of the agent. */

@@ -6,7 +6,7 @@ import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { isIgnored } from '../core/wanted-slots.ts'
-import { least, type WalDisk } from './wal-disk.ts'
+import { least, type WalDisk } from '../wal/wal-disk.ts'
 import type { RetainingSlot, Standstill, WalUsers } from './wal-users.ts'
 
 /**

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readdir, rm, truncate, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { markForkLeftovers } from './fork-leftovers.ts'
+import { markForkLeftovers } from './archive.ts'
 
 test('the segment in which a timeline was left is kept from the archiver, unless it already waits for it', async (t) => {
   const wal = await mkdtemp(join(tmpdir(), 'matriarch-fork-'))

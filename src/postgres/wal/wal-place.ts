@@ -31,7 +31,7 @@ import { directorySize } from '../../pg-tools/directory-size.ts'
 import type { Context } from '../context.ts'
 import { removeSynced } from '../data-change/remove.ts'
 import { dataDirectoryModes, entriesOf, errorText, exists, isInside, syncDirectory } from '../files.ts'
-import { RESERVE_FILE, readSpace } from '../wal-space/wal-disk.ts'
+import { RESERVE_FILE, readSpace } from './wal-disk.ts'
 
 /** The headroom is for the first segments that the server writes. */
 const HEADROOM_BYTES = 64 * 2 ** 20

@@ -2,7 +2,7 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { type HotList, TOP_UP_MS } from '../../ports/warming.ts'
 import { failureText, textColumn } from '../connection/sql.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import { LIST_HOT_BLOCKS } from './hot-blocks.ts'
 
 const SCAN_LIMIT_MS = 60_000

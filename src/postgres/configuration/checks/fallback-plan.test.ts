@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parametersFrom } from '../wanted/parameters.ts'
+import { parametersFrom } from '../../parameters.ts'
 import { type GoodSetting, planFallback } from './fallback-plan.ts'
 
 const good = (name: string, setting: string, more: Partial<GoodSetting> = {}): GoodSetting => ({

@@ -1,10 +1,10 @@
 import * as s from '../../../cluster/text/schema.ts'
 import { parseInteger } from '../../../cluster/text/values.ts'
 import { isEnforced } from '../../../config/enforced-parameters.ts'
+import { CONTROL_FILE_MINIMA } from '../../control-data.ts'
 import { isRecoverySetting } from '../../core/recovery-names.ts'
 import { isEquivalent } from '../../core/setting-values.ts'
-import { CONTROL_FILE_MINIMA } from '../wanted/control-file-minima.ts'
-import { type Parameters, valueOf } from '../wanted/parameters.ts'
+import { type Parameters, valueOf } from '../../parameters.ts'
 
 /*
  * A changed parameter, such as too large a shared_buffers, can keep PostgreSQL from starting. The agent then falls back to the values of the last

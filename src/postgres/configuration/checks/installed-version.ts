@@ -2,8 +2,8 @@ import { elapsedMs, type Instant } from '../../../cluster/time.ts'
 import { withBudget } from '../../../ports/clock.ts'
 import type { PendingRestart } from '../../../ports/postgres-settings.ts'
 import type { Context } from '../../context.ts'
+import type { BinaryFacts } from '../../tools/binary-facts.ts'
 import { majorOf, type ServerVersion, UNKNOWN_VERSION } from '../../version.ts'
-import type { BinaryFacts } from './binary-facts.ts'
 
 const ASK_LIMIT_MS = 10_000
 /** Without `bin_dir` each check runs `postgres`, so checks are this far apart. With `bin_dir` a check is one stat() until the file is replaced. */

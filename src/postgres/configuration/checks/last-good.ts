@@ -7,13 +7,12 @@ import { parseJson } from '../../../cluster/text/json.ts'
 import * as s from '../../../cluster/text/schema.ts'
 import type { PendingRestart } from '../../../ports/postgres-settings.ts'
 import type { SqlRow } from '../../connection/sql.ts'
-import type { SqlSessions } from '../../connection/sql-sessions.ts'
 import type { Context } from '../../context.ts'
 import { humanForm } from '../../core/setting-values.ts'
-import { dataDirectoryModes, errorText, readText, updateFile } from '../../files.ts'
-import { mainFilePath } from '../files/main-file.ts'
-import { type Parameters, valueOf, withParameters } from '../wanted/parameters.ts'
-import { startParameters } from './binary-facts.ts'
+import { dataDirectoryModes, errorText, mainFilePath, readText, updateFile } from '../../files.ts'
+import { type Parameters, valueOf, withParameters } from '../../parameters.ts'
+import type { SqlSessions } from '../../sessions/sql-sessions.ts'
+import { startParameters } from '../../tools/binary-facts.ts'
 import {
   CHECKED_AT_START,
   GoodSetting,

@@ -2,7 +2,9 @@ import type { Observed } from '../../../cluster/reports/member-problem.ts'
 import { inOneLine } from '../../../cluster/text/values.ts'
 import { nullableText, type SqlRow, textColumn } from '../../connection/sql.ts'
 import type { LeftOut, Setting } from '../../core/settings-plan.ts'
-import { errorText, readText, replaceFile } from '../../files.ts'
+import { errorText, mainFilePath, readText, replaceFile } from '../../files.ts'
+import { valueOf } from '../../parameters.ts'
+import { confirmedErrors } from '../../tools/binary-facts.ts'
 import type { RunningParts } from '../configuration-files.ts'
 import {
   type AccessFile,
@@ -13,10 +15,7 @@ import {
   managedLines,
 } from '../files/access-files.ts'
 import { HEADER } from '../files/layout.ts'
-import { mainFilePath } from '../files/main-file.ts'
-import { valueOf } from '../wanted/parameters.ts'
 import { librariesIn, MISSING_LIBRARIES, PRELOAD_PARAMETERS, withoutLibraries } from '../wanted/preload-libraries.ts'
-import { confirmedErrors } from './binary-facts.ts'
 
 /**
  * For each access file, the system view that reports the errors in its lines, and the first version that has the view. `parsed` names a column that

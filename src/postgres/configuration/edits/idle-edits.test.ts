@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/text/json.ts'
+import { parametersFrom } from '../../parameters.ts'
 import { HEADER } from '../files/layout.ts'
-import { parametersFrom } from '../wanted/parameters.ts'
 import { addedSettings } from './edits.ts'
 import { type EditFacts, ineffectiveSettingsText } from './idle-edits.ts'
 

@@ -11,9 +11,9 @@ import type { Config } from '../../../config/types.ts'
 import { unknownKeys } from '../../../config/validation/unknown-keys.ts'
 import { isChosenByAgent, isRecoverySetting } from '../../core/recovery-names.ts'
 import { runsWith, type Setting } from '../../core/settings-plan.ts'
+import { type Parameters, parametersFrom, valueOf } from '../../parameters.ts'
 import { SYNC_NAMES } from '../files/main-file.ts'
 import type { LiveSettings } from '../server/live-settings.ts'
-import { type Parameters, parametersFrom, valueOf } from '../wanted/parameters.ts'
 
 /** `name` is in lower case, and `file` has no directory. */
 export interface FileLine extends Setting {

@@ -1,12 +1,11 @@
 import { join } from 'node:path'
-import type { SqlSessions } from '../../connection/sql-sessions.ts'
 import type { Context } from '../../context.ts'
 import { peekClusterState } from '../../control-data.ts'
 import { isManualRecovery, type RecoveryFacts } from '../../core/hands-off.ts'
-import { exists, readText } from '../../files.ts'
+import { autoConfPath, exists, mainFilePath, readText } from '../../files.ts'
 import type { WatchedServer } from '../../processes/watched-server.ts'
+import type { SqlSessions } from '../../sessions/sql-sessions.ts'
 import { settingsIn } from '../files/layout.ts'
-import { autoConfPath, mainFilePath } from '../files/main-file.ts'
 
 type Parts = Pick<Context, 'config' | 'settings' | 'clock' | 'log' | 'problems'> & {
   readonly server: WatchedServer

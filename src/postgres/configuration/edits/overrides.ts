@@ -2,12 +2,12 @@ import { roleClass } from '../../../cluster/instance.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { textColumn } from '../../connection/sql.ts'
 import { errorText } from '../../files.ts'
-import { SERVER_SETTINGS } from '../../monitoring/server-settings.ts'
+import { valueOf } from '../../parameters.ts'
+import { SERVER_SETTINGS } from '../../sessions/server-settings.ts'
 import type { RunningParts } from '../configuration-files.ts'
 import { managedLines } from '../files/access-files.ts'
 import { SYNC_NAMES } from '../files/main-file.ts'
 import { configurationLoadedAt, waitForLoad } from '../server/live-settings.ts'
-import { valueOf } from '../wanted/parameters.ts'
 
 /**
  * Queries the settings made by ALTER SYSTEM. The paths of the access files come from pg_file_settings, because the server resolves them at its
@@ -105,8 +105,7 @@ export class AlterSystemOverrides {
    */
   #recordSyncOverride(overrides: AlterSystemValues): boolean {
     const value = this.#conflictingSyncNames(overrides)
-    if (value !== null && roleClass(this.#parts.server.role) === 'primary')
-      this.#parts.files.state.syncOverride = value
+    if (value !== null && roleClass(this.#parts.server.role) === 'primary') this.#parts.files.state.syncOverride = value
     return value !== null
   }
 

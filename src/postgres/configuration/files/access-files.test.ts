@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Config } from '../../../config/types.ts'
-import { parametersFrom } from '../wanted/parameters.ts'
+import { parametersFrom } from '../../parameters.ts'
 import { accessFilesOf, isAccessFileElsewhere, managedLines, trustLines } from './access-files.ts'
 
 function config(postgresql: object = {}): Config {

@@ -8,7 +8,7 @@ import { accountName } from '../../../config/system-user.ts'
 import type { Config } from '../../../config/types.ts'
 import type { LocalAddress } from '../../connection/local-address.ts'
 import { fileModeFor, readText, replaceFile, updateFile } from '../../files.ts'
-import { type Parameters, valueOf } from '../wanted/parameters.ts'
+import { type Parameters, valueOf } from '../../parameters.ts'
 
 /** The access files, which say who may log in. The agent writes one if the user gives its lines in the configuration (spec postgres.md 2.6). */
 const FILES = {

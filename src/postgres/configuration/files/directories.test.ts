@@ -3,7 +3,7 @@ import { chmod, mkdir, mkdtemp, readdir, rm, stat, symlink, writeFile } from 'no
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { parametersFrom } from '../wanted/parameters.ts'
+import { parametersFrom } from '../../parameters.ts'
 import { provideDirectories } from './directories.ts'
 
 // Root could write to any directory, so the tests run as the unprivileged user with ID 65534.

@@ -9,7 +9,7 @@ import { access, constants, mkdir, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import type { PostgresqlConfig } from '../../../config/types.ts'
 import { dataDirectoryModes, errorCode, errorText, inspectDataDirectory, isInside } from '../../files.ts'
-import { type Parameters, valueOf } from '../wanted/parameters.ts'
+import { type Parameters, valueOf } from '../../parameters.ts'
 
 type Places = Pick<PostgresqlConfig, 'dataDir' | 'pgpass' | 'krbsrvname'>
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isRecoverySetting } from '../../core/recovery-names.ts'
-import { parametersFrom, sortedParameters } from '../wanted/parameters.ts'
+import { parametersFrom, sortedParameters } from '../../parameters.ts'
 import { printAccessFile, printMainFile, printSettings, settingsIn, withLinesReplaced } from './layout.ts'
 
 test('2.4 postgresql.conf has its header, include, sorted and quoted parameters, access files and recovery settings', () => {

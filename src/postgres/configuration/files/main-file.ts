@@ -4,9 +4,18 @@ import { STRICT_PLACEHOLDER } from '../../../cluster/connections/standby-names.t
 import type { Config } from '../../../config/types.ts'
 import type { Log } from '../../../ports/log.ts'
 import { isRecoverySetting } from '../../core/recovery-names.ts'
-import { errorText, exists, fileModeFor, readText, replaceFile, updateFile } from '../../files.ts'
+import {
+  autoConfPath,
+  errorText,
+  exists,
+  fileModeFor,
+  mainFilePath,
+  readText,
+  replaceFile,
+  updateFile,
+} from '../../files.ts'
+import { type Parameter, type Parameters, sortedParameters, valueOf } from '../../parameters.ts'
 import { type ServerVersion } from '../../version.ts'
-import { type Parameter, type Parameters, sortedParameters, valueOf } from '../wanted/parameters.ts'
 import { accessFilesOf } from './access-files.ts'
 import { HEADER, printMainFile, settingsIn, withLinesReplaced } from './layout.ts'
 
@@ -32,14 +41,6 @@ export interface MainFileContent {
   readonly includeIfExists: readonly string[]
   /** postgresql.auto.conf stays as it is, as for a change of the configuration in a pause. */
   readonly leavesAutoConf: boolean
-}
-
-export function mainFilePath(config: Config): string {
-  return join(config.postgresql.configDir, `${config.postgresql.configBaseName}.conf`)
-}
-
-export function autoConfPath(config: Config): string {
-  return join(config.postgresql.dataDir, 'postgresql.auto.conf')
 }
 
 /**

@@ -15,10 +15,9 @@ import { budgetOf } from '../../../ports/clock.ts'
 import type { Observation } from '../../../ports/postgres-sql.ts'
 import { rowsOrThrow, textColumn } from '../../connection/sql.ts'
 import { holdsCommitsNeedlessly } from '../../core/sync-names.ts'
-import { errorText } from '../../files.ts'
+import { errorText, mainFilePath } from '../../files.ts'
 import { signalProcess } from '../../processes/process-table.ts'
 import type { RunningParts } from '../configuration-files.ts'
-import { mainFilePath } from '../files/main-file.ts'
 
 /** An idle checkpointer handles a reload within this interval, so the agent's WAL receiver is started only for a busy one. */
 const POLL_MS = 250

@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Observation } from '../../../ports/postgres-sql.ts'
 import { recoverySettingsFromLines } from '../../core/recovery-difference.ts'
+import { parametersFrom } from '../../parameters.ts'
 import { wrapRestoreCommand } from '../../restore-command/wrapper.ts'
 import { ConfigurationState } from '../state.ts'
 import type { RecoverySettings } from '../wanted/following.ts'
-import { parametersFrom } from '../wanted/parameters.ts'
 import { RecoveryCheck } from './recovery-check.ts'
 
 const never = new AbortController().signal

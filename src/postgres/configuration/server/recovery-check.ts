@@ -13,15 +13,14 @@ import {
 } from '../../core/recovery-difference.ts'
 import { isRecoverySetting, RECOVERY_NAMES } from '../../core/recovery-names.ts'
 import type { LiveSetting } from '../../core/settings-plan.ts'
-import { exists, readText } from '../../files.ts'
+import { promotionSigns } from '../../data-directory.ts'
+import { autoConfPath, exists, mainFilePath, readText } from '../../files.ts'
 import { needsPreparingRestart } from '../../former-primary/prepare-standby.ts'
-import { promotionSigns } from '../../lifecycle/promotion-signs.ts'
+import { valueOf } from '../../parameters.ts'
 import { unwrapRestoreCommand } from '../../restore-command/wrapper.ts'
 import type { RunningParts } from '../configuration-files.ts'
 import { settingsIn } from '../files/layout.ts'
-import { autoConfPath, mainFilePath } from '../files/main-file.ts'
 import { connectsAlike, type RecoverySettings } from '../wanted/following.ts'
-import { valueOf } from '../wanted/parameters.ts'
 import { liveSettings } from './live-settings.ts'
 
 /**

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { parametersFrom, valueOf } from '../../parameters.ts'
 import { planRecoveryStart } from './control-file-minima.ts'
-import { parametersFrom, valueOf } from './parameters.ts'
 
 const WANTED = parametersFrom({ max_connections: 100, max_wal_senders: 20, hot_standby: 'on' })
 

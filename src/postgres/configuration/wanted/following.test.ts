@@ -4,9 +4,9 @@ import { configOf } from '../../../../test/support/member.ts'
 import type { Member } from '../../../cluster/keys/member.ts'
 import type { StandbyCluster } from '../../../cluster/settings/settings.ts'
 import type { Upstream } from '../../../ports/upstream.ts'
+import { parametersFrom } from '../../parameters.ts'
 import { wrapRestoreCommand } from '../../restore-command/wrapper.ts'
 import { connectsAlike, recoverySettingsFor } from './following.ts'
-import { parametersFrom } from './parameters.ts'
 
 const member = (name: string) => ({ name, data: { connUrl: 'postgres://192.0.2.2:5433/postgres' } }) as Member
 const LEADER: Upstream = { kind: 'member', member: member('node-2') }

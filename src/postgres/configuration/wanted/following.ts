@@ -8,9 +8,9 @@ import type { Upstream } from '../../../ports/upstream.ts'
 import { type ConnectionKeywords, parseConninfo, printConninfo } from '../../connection/conninfo.ts'
 import { upstreamKeywords } from '../../connection/credentials.ts'
 import { isChosenByAgent, STANDBY_DEFAULTS } from '../../core/recovery-names.ts'
+import { type Parameters, valueOf, withParameters } from '../../parameters.ts'
 import { wrapRestoreCommand } from '../../restore-command/wrapper.ts'
 import type { ServerVersion } from '../../version.ts'
-import { type Parameters, valueOf, withParameters } from './parameters.ts'
 
 export interface RecoverySettings {
   /** The keywords of the connection to the upstream, including the password; `null`: there is no server to stream from. */

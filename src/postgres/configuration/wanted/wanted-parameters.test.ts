@@ -5,8 +5,8 @@ import { STRICT_PLACEHOLDER } from '../../../cluster/connections/standby-names.t
 import type { Role } from '../../../cluster/instance.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
+import { type Parameters, parametersFrom, valueOf } from '../../parameters.ts'
 import { limitsToRaise } from './control-file-minima.ts'
-import { type Parameters, parametersFrom, valueOf } from './parameters.ts'
 import { wantedParameters, withModernRecoveryNames } from './wanted-parameters.ts'
 
 interface Given {

@@ -8,9 +8,9 @@ import type { Config } from '../../../config/types.ts'
 import { listeningOf, localAddress } from '../../connection/local-address.ts'
 import { isRecoverySetting } from '../../core/recovery-names.ts'
 import { type SyncNamesFacts, writtenSyncNames } from '../../core/sync-names.ts'
+import { derivedParameters, type Parameters, parametersFrom, valueOf, withParameters } from '../../parameters.ts'
 import type { ServerVersion } from '../../version.ts'
 import { SYNC_NAMES } from '../files/main-file.ts'
-import { derivedParameters, type Parameters, parametersFrom, valueOf, withParameters } from './parameters.ts'
 import { librariesIn, printLibraries } from './preload-libraries.ts'
 
 export interface WantedParameters {

@@ -1,8 +1,8 @@
 import type { NodeRow, NodeStep, NodeTable } from '../../ports/citus.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import { failureText, type SqlConnection, textColumn } from '../connection/sql.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
+import type { SqlSessions } from './sql-sessions.ts'
 
 /** Citus must cache no connections to other servers, because it fails on a cached connection that has ended meanwhile. */
 const OPTIONS = '-c citus.max_cached_conns_per_worker=0'

@@ -5,7 +5,7 @@ import type { Instant } from '../../cluster/time.ts'
 import { later } from '../../cluster/time.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import { systemClock } from '../../system/clock.ts'
-import { sqlConnector } from './connection.ts'
+import { sqlConnector } from '../connection/connection.ts'
 import { Logins, loginFault } from './logins.ts'
 
 test('a failed login is blamed on the server itself only if its shared memory is lost or its data files are missing or damaged', () => {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
-import { endOfRecords } from '../diverged/local-wal.ts'
+import { endOfRecords } from './local-wal.ts'
 
 const [PAGE, SEGMENT] = [128, 256]
 const path = mkdtempSync(join(tmpdir(), 'record-chain-'))

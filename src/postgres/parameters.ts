@@ -1,7 +1,7 @@
-import { splitHostPort } from '../../../cluster/text/host-port.ts'
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { textForm } from '../../../cluster/text/values.ts'
-import type { Config } from '../../../config/types.ts'
+import { splitHostPort } from '../cluster/text/host-port.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
+import { textForm } from '../cluster/text/values.ts'
+import type { Config } from '../config/types.ts'
 
 /** One server parameter: its name in the letter case of the configuration, and its value as text. */
 export interface Parameter {

@@ -2,12 +2,12 @@
 // configuration files. They work while the server is down, and show what the next start would do.
 
 import { stat } from 'node:fs/promises'
-import type { Config } from '../../../config/types.ts'
-import { type Clock, inTime } from '../../../ports/clock.ts'
-import type { SqlRow } from '../../connection/sql.ts'
-import type { Commands } from '../../tools/command-runner.ts'
-import { binaryVersion, type ServerVersion } from '../../version.ts'
-import { mainFilePath } from '../files/main-file.ts'
+import type { Config } from '../../config/types.ts'
+import { type Clock, inTime } from '../../ports/clock.ts'
+import type { SqlRow } from '../connection/sql.ts'
+import { mainFilePath } from '../files.ts'
+import { binaryVersion, type ServerVersion } from '../version.ts'
+import type { Commands } from './command-runner.ts'
 
 /** The time limit for an answer of the `postgres` program, which usually takes milliseconds. It is short because the HA cycle may be waiting. */
 export const ANSWER_MS = 2_000

@@ -1,12 +1,14 @@
 /* Runs `archive_command` in place of PostgreSQL's archiver, for WAL that a stopped or demoted primary has left unarchived. */
-import { copyFile, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { walFolder } from '../../pg-tools/history-files.ts'
+import { parseTimelineHistory, timelineHex } from '../../cluster/wal/timeline.ts'
+import { SEGMENT_NAME, segmentName } from '../../cluster/wal/wal-segment.ts'
+import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import { isManagedCommand } from '../../pg-tools/managed-command.ts'
-import { configuredValue } from '../configuration/checks/binary-facts.ts'
 import type { Context } from '../context.ts'
 import { errorText, exists } from '../files.ts'
 import { killArchivePushes } from '../processes/killed-processes.ts'
+import { configuredValue } from '../tools/binary-facts.ts'
 
 type ArchiveContext = Pick<Context, 'config' | 'commands' | 'log'>
 
@@ -150,4 +152,22 @@ export async function archiveReadySegments(
     )
   }
   return true
+}
+
+/**
+ * If a timeline ends exactly at the start of a segment, a standby may keep a recycled file under that segment's name, without an archive status.
+ * As a primary it would archive that file before removing it. The archive refuses it if the former primary has archived its own, and archiving then
+ * stops for good. No recovery reads the segment in which a timeline was left from that timeline, so this marks such files as done.
+ */
+export async function markForkLeftovers(wal: string): Promise<void> {
+  const newest = (await historyFiles(wal)).at(-1)
+  const segments = (await readdir(wal)).filter((name) => SEGMENT_NAME.test(name)).sort()
+  if (newest === undefined || segments.length === 0) return
+  // A standby recycles its oldest segments meanwhile, but not its newest.
+  const { size } = await stat(join(wal, segments.at(-1) ?? ''))
+  for (const { timeline, switchpoint } of parseTimelineHistory(await readFile(join(wal, newest), 'utf8'))) {
+    const name = segmentName(timelineHex(timeline), Math.floor(switchpoint / size), size)
+    if (segments.includes(name) && !(await exists(archiveStatusPath(wal, name, 'ready'))))
+      await writeFile(archiveStatusPath(wal, name, 'done'), '', { mode: 0o600 })
+  }
 }

@@ -13,12 +13,12 @@ import { segmentName } from '../../cluster/wal/wal-segment.ts'
 import { isGivenUp } from '../../http/failure.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { inTime } from '../../ports/clock.ts'
+import type { ConnectionKeywords } from '../connection/conninfo.ts'
+import { userKeywords } from '../connection/credentials.ts'
+import type { LocalAddress } from '../connection/local-address.ts'
+import { failureText, queryOnce, type SqlRow } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
 import { readPart } from '../files.ts'
-import type { ConnectionKeywords } from './conninfo.ts'
-import { userKeywords } from './credentials.ts'
-import type { LocalAddress } from './local-address.ts'
-import { failureText, queryOnce, type SqlRow } from './sql.ts'
 
 const REPLAY = `SELECT pg_catalog.pg_last_wal_replay_lsn()::text AS replayed,
   pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size'))::text AS segment_bytes

@@ -13,41 +13,11 @@ import type {
   OpenTransaction,
   ServerSql,
 } from '../../ports/postgres-sql.ts'
-import { CONTROL_FILE_MINIMA } from '../configuration/wanted/control-file-minima.ts'
-import type { Context } from '../context.ts'
-import { readControlData } from '../control-data.ts'
-import { SyncEnforcement } from '../core/sync-enforcement.ts'
-import { COMMIT_SETTINGS, CommitSettingsReader } from '../monitoring/commit-settings.ts'
-import { hasWaitingLogin, LOGIN_LOCK, readLoginLock, UNSEEN_LOCK } from '../monitoring/login-lock.ts'
-import {
-  type CatalogUse,
-  OPEN_TRANSACTIONS,
-  observationQuery,
-  readObservation,
-  readTransaction,
-} from '../monitoring/observation.ts'
-import {
-  BARRIER_HOLDERS,
-  BarrierHolders,
-  DELAY_IS_NOT_RAISED,
-  RESUME_PAUSED_REPLAY,
-  TERMINATE_REPLAY_BLOCKERS,
-  wakeStartup,
-} from '../monitoring/replay-blockers.ts'
-import { readSessions, SESSIONS } from '../monitoring/session-list.ts'
-import { WalAge } from '../monitoring/wal-age.ts'
-import { reportWriteLimit } from '../monitoring/write-refusal.ts'
-import { processStat } from '../processes/process-table.ts'
-import type { WatchedServer } from '../processes/watched-server.ts'
-import { dataDirectoryVersion, majorNumber } from '../version.ts'
-import { ForkGapCorrector } from '../wal/fork-gap.ts'
-import type { ConnectionKeywords } from './conninfo.ts'
-import { userKeywords } from './credentials.ts'
-import { identifyTimeline } from './identify-timeline.ts'
-import { configuredListening, type Listening, type LocalAddress, localAddress } from './local-address.ts'
-import { Logins } from './logins.ts'
-import { askReadiness, isNotAcceptingYet, type Readiness } from './readiness.ts'
-import type { SqlFailure } from './sql.ts'
+import type { ConnectionKeywords } from '../connection/conninfo.ts'
+import { userKeywords } from '../connection/credentials.ts'
+import { configuredListening, type Listening, type LocalAddress, localAddress } from '../connection/local-address.ts'
+import { askReadiness, isNotAcceptingYet, type Readiness } from '../connection/readiness.ts'
+import type { SqlFailure } from '../connection/sql.ts'
 import {
   failureText,
   queryOnce,
@@ -56,7 +26,36 @@ import {
   type SqlOutcome,
   type SqlRow,
   WRITE_WAL,
-} from './sql.ts'
+} from '../connection/sql.ts'
+import type { Context } from '../context.ts'
+import { CONTROL_FILE_MINIMA, readControlData } from '../control-data.ts'
+import { SyncEnforcement } from '../core/sync-enforcement.ts'
+import { processStat } from '../processes/process-table.ts'
+import type { WatchedServer } from '../processes/watched-server.ts'
+import { dataDirectoryVersion, majorNumber } from '../version.ts'
+import { COMMIT_SETTINGS, CommitSettingsReader } from './commit-settings.ts'
+import { ForkGapCorrector } from './fork-gap.ts'
+import { identifyTimeline } from './identify-timeline.ts'
+import { hasWaitingLogin, LOGIN_LOCK, readLoginLock, UNSEEN_LOCK } from './login-lock.ts'
+import { Logins } from './logins.ts'
+import {
+  type CatalogUse,
+  OPEN_TRANSACTIONS,
+  observationQuery,
+  readObservation,
+  readTransaction,
+} from './observation.ts'
+import {
+  BARRIER_HOLDERS,
+  BarrierHolders,
+  DELAY_IS_NOT_RAISED,
+  RESUME_PAUSED_REPLAY,
+  TERMINATE_REPLAY_BLOCKERS,
+  wakeStartup,
+} from './replay-blockers.ts'
+import { readSessions, SESSIONS } from './session-list.ts'
+import { WalAge } from './wal-age.ts'
+import { reportWriteLimit } from './write-refusal.ts'
 
 const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none'
 /**
@@ -115,7 +114,7 @@ interface SessionHooks {
  * for the REST server. The name `heartbeat` comes from the session's `application_name`, and has nothing to do with fast failover. Slow statements,
  * such as a checkpoint, get a connection of their own.
  *
- * An observation is the result of the one status query (monitoring/observation.ts). `observe` runs it once per HA cycle, and `observeNow` runs it
+ * An observation is the result of the one status query (observation.ts). `observe` runs it once per HA cycle, and `observeNow` runs it
  * afresh for other callers.
  *
  * An exclusive lock on a system catalog, as VACUUM FULL takes, blocks every login although the server is healthy. This class also detects that

@@ -2,13 +2,13 @@ import { splitHostPort } from '../../cluster/text/host-port.ts'
 import { quoteIdentifier } from '../../cluster/text/sql.ts'
 import type { Config } from '../../config/types.ts'
 import { budgetOf } from '../../ports/clock.ts'
-import { STOP_RECORDING } from '../bootstrap/roles.ts'
 import { printConninfo } from '../connection/conninfo.ts'
 import { userKeywords } from '../connection/credentials.ts'
 import { failureText, type SqlConnection } from '../connection/sql.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
+import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import { majorOf } from '../version.ts'
+import { STOP_RECORDING } from './roles.ts'
 
 type Parts = Pick<Context, 'clock' | 'config' | 'connector' | 'log'> & { readonly sql: SqlSessions }
 

@@ -12,7 +12,7 @@ import type { Observation, OpenTransaction, ServerActivity, SlotFact, WalSender 
 import { ownAddresses } from '../../system/own-addresses.ts'
 import { parseConninfo } from '../connection/conninfo.ts'
 import type { SqlRow } from '../connection/sql.ts'
-import { NOT_THE_SERVERS_SLOT } from '../slots/conflict-slot.ts'
+import { NOT_THE_SERVERS_SLOT } from '../former-primary/conflict-slot.ts'
 import type { ServerVersion } from '../version.ts'
 import { isWriteLimit, writeLimitQuery } from './write-refusal.ts'
 

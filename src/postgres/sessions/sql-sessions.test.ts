@@ -5,9 +5,9 @@ import { test } from 'node:test'
 import { configOf } from '../../../test/support/member.ts'
 import { LogBook, systemClock } from '../../../test/support/real.ts'
 import { MemberProblems } from '../../cluster/reports/member-problem.ts'
+import { sqlConnector } from '../connection/connection.ts'
 import type { Context } from '../context.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { sqlConnector } from './connection.ts'
 import { SqlSessions } from './sql-sessions.ts'
 
 test('a failed statement is logged, unless it was given up because the agent stops', async () => {

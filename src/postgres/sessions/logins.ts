@@ -2,9 +2,9 @@ import { inOneLine } from '../../cluster/text/values.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { defaultUser } from '../../config/system-user.ts'
 import type { LoginFailure } from '../../ports/postgres-probes.ts'
+import { failureText, type SqlFailure } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { failureText, type SqlFailure } from './sql.ts'
 
 /** A login failure without a SQLSTATE is reported only after this time. Connections also break when the server crashes, which is noticed sooner. */
 const REPORT_BROKEN_AFTER_MS = 2000

@@ -4,7 +4,7 @@ import type { Instant } from '../../cluster/time.ts'
 import type { Config } from '../../config/types.ts'
 import type { ConnectionKeywords } from '../connection/conninfo.ts'
 import type { SqlOutcome } from '../connection/sql.ts'
-import { setUpCitus } from './setup.ts'
+import { setUpCitus } from './citus.ts'
 
 const DONE: SqlOutcome = { kind: 'rows', rows: [] }
 

@@ -16,8 +16,8 @@ import type { ControlData } from '../../ports/postgres-data.ts'
 import { walSizes } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { readPart } from '../files.ts'
-import type { Segment, SegmentRun } from '../wal/waldump.ts'
 import { spansFrom } from './fork.ts'
+import type { Segment, SegmentRun } from './waldump.ts'
 
 /** The WAL directory of a stopped server. */
 export interface LocalWal extends Ancestry, WalSizes {

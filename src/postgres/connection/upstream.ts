@@ -3,12 +3,12 @@ import { parseTimeline, parseTimelineHistory, type Timeline, type TimelineSwitch
 import { budgetOf } from '../../ports/clock.ts'
 import type { ProbedRole, RewindSource, ServerHistory, ServerRole } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import type { UpstreamContext } from '../connection/ask-upstream.ts'
-import { isLoginRefused, isServerError } from '../connection/connection.ts'
-import type { ConnectionKeywords } from '../connection/conninfo.ts'
-import { rewindUser, upstreamKeywords } from '../connection/credentials.ts'
-import type { SqlOutcome, SqlRow } from '../connection/sql.ts'
-import { WRITE_WAL } from '../connection/sql.ts'
+import type { Context } from '../context.ts'
+import { isLoginRefused, isServerError } from './connection.ts'
+import type { ConnectionKeywords } from './conninfo.ts'
+import { rewindUser, upstreamKeywords } from './credentials.ts'
+import type { SqlOutcome, SqlRow } from './sql.ts'
+import { queryOnce, WRITE_WAL } from './sql.ts'
 
 const ANSWER_LIMIT_MS = 3000
 const CHECKPOINT_LIMIT_MS = 3_600_000
@@ -251,4 +251,37 @@ function historyOf(rows: readonly SqlRow[]): TimelineSwitch[] {
   const text = content instanceof Uint8Array ? Buffer.from(content).toString('utf8') : content
   if (typeof text !== 'string') throw new NoAnswer('it does not report its history')
   return parseTimelineHistory(text)
+}
+
+export type UpstreamContext = Pick<Context, 'config' | 'connector' | 'clock'>
+
+/** One query on another server, as the first of the agent's users that its pg_hba.conf lets in. @returns `null`: no answer */
+export async function askUpstream(
+  context: UpstreamContext,
+  upstream: Upstream | null,
+  question: { readonly sql: string; readonly parameters?: readonly unknown[]; readonly database?: string },
+  signal: AbortSignal,
+): Promise<readonly SqlRow[] | null> {
+  const config = context.config()
+  const { superuser, replication } = config.postgresql
+  const database = question.database === undefined ? {} : { dbname: question.database }
+  for (const user of new Set([rewindUser(config), superuser, replication])) {
+    const keywords = upstreamKeywords(upstream, user, config)
+    if (!keywords || signal.aborted) return null
+    const session = { connect_timeout: '3', ...keywords, ...database }
+    const answer = await queryOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
+    if (answer.kind === 'rows') return answer.rows
+  }
+  return null
+}
+
+/** Runs one command in a new replication connection. */
+export function askAsStandby(
+  context: UpstreamContext,
+  keywords: ConnectionKeywords,
+  sql: string,
+  signal: AbortSignal,
+  limitMs = ANSWER_LIMIT_MS,
+): Promise<SqlOutcome> {
+  return queryOnce(context, { connect_timeout: '3', ...keywords, replication: 'true' }, { sql, limitMs }, signal)
 }
