@@ -68,7 +68,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Disaster recovery, on a surviving host or from a backup',
     load: () => import('./commands/recover.ts'),
   },
-  reinit: { summary: 'Replace the data of a replica with a new copy', load: () => import('./commands/reinit.ts') },
+  reinit: { summary: 'Reinitialize a replica from a base backup', load: () => import('./commands/reinit.ts') },
   reload: { summary: 'Make members read their configuration again', load: () => import('./commands/reload.ts') },
   remove: { summary: 'Delete all keys of a cluster from the DCS', load: () => import('./commands/remove.ts') },
   report: { summary: 'Write a support bundle without secrets', load: () => import('./commands/report.ts') },

@@ -303,7 +303,7 @@ export const METRICS: readonly Metric[] = [
   ),
   gauge(
     'matriarch_lease_left_seconds',
-    'For how long this leader may take writes without another renewal of its lease.',
+    'For how long this leader may take writes without another renewal of the leader lock.',
     ({ leaseLeftMs }) => leaseLeftMs && leaseLeftMs / 1000,
   ),
   gauge(

@@ -185,7 +185,7 @@ const atLeast = (least: number) => ({ kind: 'whole', least }) as const
 /** The settings at the top level of the dynamic configuration. `--validate-config` reports in this order. */
 export const SETTINGS = /* @__PURE__ */ pureTable(() => ({
   ttl: setting(TIMING, 30, {
-    meaning: 'Leader lease, in seconds: at least 20, or 5 with the lease guard.',
+    meaning: 'Lifetime of the leader lock, in seconds: at least 20, or 5 with the lease guard.',
     inFile: atLeast(LEAST_SECONDS.ttl),
     ...KEEPS_LAST_GOOD,
   }),
@@ -223,12 +223,12 @@ export const SETTINGS = /* @__PURE__ */ pureTable(() => ({
     inFile: { ...atLeast(0), unit: 's' },
   }),
   give_up_member_slots: setting(BOOLEAN, true, {
-    meaning: 'Before WAL fills a disk, the agent gives up the slots of members that make no progress.',
+    meaning: 'Before WAL fills a disk, the agent stops retaining WAL for members that make no progress.',
     isOurs: true,
   }),
   min_free_wal_space: optional(WAL_SPACE, {
     meaning:
-      'Room for WAL below which slots are given up and checkpoints forced; from `128MB` to half of the disk. Default: 10 % of the disk, at least 8 WAL segments.',
+      'Free space for WAL below which the agent stops retaining WAL for slots, and forces checkpoints; from `128MB` to half of the disk. Default: 10 % of the disk, at least 8 WAL segments.',
     validates: 'empty',
     isOurs: true,
   }),
@@ -332,7 +332,7 @@ export const SETTINGS = /* @__PURE__ */ pureTable(() => ({
     PEER_LEASE_MS.default / 1000,
     {
       meaning:
-        'Seconds without a heartbeat after which the replicas revoke the leader key, from 1 to 10, or from 0.5 with `synchronous_mode`.',
+        'Seconds without a heartbeat after which the replicas revoke the leader lock, from 1 to 10, or from 0.5 with `synchronous_mode`.',
       validates: 'empty',
       isOurs: true,
     },
@@ -343,7 +343,7 @@ export const SETTINGS = /* @__PURE__ */ pureTable(() => ({
     isOurs: true,
   }),
   rebuild_replicas: setting(BOOLEAN, false, {
-    meaning: 'A replica whose WAL is gone gets a new copy, if that destroys no commit.',
+    meaning: 'A replica whose WAL is gone is reinitialized, if that destroys no commit.',
     isOurs: true,
   }),
   warm_standbys: setting(BOOLEAN, false, {

@@ -57,7 +57,7 @@ export const CLUSTER_KEYS: readonly Key[] = [
     'slots.<name>.plugin': ['Output plugin of a logical slot.', { type: 'string' }],
     'slots.<name>.cluster_type': ['Only in a cluster of this type: `primary`, `standby`.', { type: 'string' }],
     'slots.<name>.expendable': [
-      'The agent gives the slot up before its WAL fills the disk, and reports the gap.',
+      'The agent stops retaining WAL for the slot before the disk fills, and reports the gap.',
       { otherwise: 'false', type: 'boolean' },
     ],
   }),
@@ -116,11 +116,11 @@ export const CLUSTER_KEYS: readonly Key[] = [
     archive_cleanup_command: 'Command that removes WAL from the archive.',
     recovery_min_apply_delay: 'Apply delay of the standby leader.',
     rejoined: [
-      'Written by `demote-cluster --rejoin` and the agents. A member that is not in this list sets its data aside and makes a new copy.',
+      'Written by `demote-cluster --rejoin` and the agents. A member that is not in this list sets its data aside and is reinitialized.',
       { schema: { type: 'array' } },
     ],
     upgraded: [
-      'Written by `demote-cluster --rejoin` after a major upgrade of the partner: its `system` identifier, and the members whose old data the new copy `replaces`.',
+      'Written by `demote-cluster --rejoin` after a major upgrade of the partner: its `system` identifier, and the members whose old data reinitializing `replaces`.',
       { type: 'mapping' },
     ],
   }),

@@ -76,7 +76,7 @@ export const MEMBER_KEYS = [
     ],
     device: ['Path of the device.', { default: '/dev/watchdog' }],
     safety_margin: [
-      'Seconds between the reset by the device and the end of the lease; -1: half of `ttl`.',
+      'Seconds between the reset by the device and the expiry of the leader lock; -1: half of `ttl`.',
       { default: 5, check: strictInteger(-1) },
     ],
     driver: [
@@ -86,11 +86,11 @@ export const MEMBER_KEYS = [
   }),
   ...section('fence', 'agent', {
     mode: [
-      'The lease guard, which fences a primary whose agent stops renewing its lease. Unknown to Patroni.',
+      'The lease guard, which fences a primary whose agent stops renewing the leader lock. Unknown to Patroni.',
       { default: 'on', schema: { enum: ['on', 'off', true, false] } },
     ],
     safety_margin: [
-      'Seconds between fencing and lease expiry.',
+      'Seconds between fencing and the expiry of the leader lock.',
       { default: 1, schema: { type: 'integer', minimum: 0 } },
     ],
   }),
@@ -110,7 +110,7 @@ export const MEMBER_KEYS = [
   }),
   ...section('diverged_wal', 'reload', {
     dir: [
-      'Where this member saves WAL that a rewind or a new copy discards, outside of the data directory. Unknown to Patroni.',
+      'Where this member saves WAL that rewinding or reinitializing discards, outside of the data directory. Unknown to Patroni.',
       { otherwise: '`<data_dir>.diverged`', type: 'string' },
     ],
     max_size: [

@@ -7,6 +7,10 @@ const cell = (text: string): string =>
     .replaceAll('|', '\\|')
     .replace(/\s+/g, ' ')
 
+/** A column that is empty in every row is left out. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  return [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.map(cell).join(' | ')} |\n`).join('')
+  const isUsed = (_: string, column: number): boolean => rows.some((cells) => cells[column] !== '')
+  return [head, head.map(() => '---'), ...rows]
+    .map((cells) => `| ${cells.filter(isUsed).map(cell).join(' | ')} |\n`)
+    .join('')
 }

@@ -37,6 +37,37 @@ const METHODS = ['get', 'post', 'put', 'patch', 'delete']
 /** The introduction of the page gives these answers once, for all protected routes. */
 const REFUSALS = ['#/components/responses/Unauthorized', '#/components/responses/Forbidden']
 
+/** The introduction gives these answers once too. */
+const GENERAL = [
+  'The request has neither Content-Length nor chunked encoding',
+  'The body is larger than 2 MiB',
+  'The DCS did not answer within retry_timeout',
+]
+
+/** Only Matriarch's own programs call these routes, so the page names them and openapi.yaml describes them. */
+const INTERNAL = [
+  'GET /probe',
+  'GET /warm',
+  'POST /warm',
+  'GET /routing',
+  'POST /routing',
+  'GET /routing-status',
+  'POST /peer-lease',
+  'POST /failsafe',
+  'DELETE /failsafe',
+  'POST /citus',
+  'POST /mpp',
+  'GET /checkup',
+  'GET /dashboard/member',
+  'GET /dashboard/journal',
+  'POST /dashboard',
+  'GET /backup-storage',
+  'POST /backup-storage',
+  'POST /rejoin-check',
+  'POST /upgrade',
+  'POST /superuser-password',
+]
+
 interface Route {
   /** The method and the path, followed by those of its aliases. */
   readonly names: readonly string[]
@@ -57,16 +88,23 @@ export function restReference(): string {
   )
   const unlisted = all.find(({ operation }) => !api.tags.some(({ name }) => name === operation.tags[0]))
   if (unlisted) throw new Error(`docs/openapi.yaml: ${unlisted.name} has an undeclared tag`)
+  const gone = INTERNAL.find((route) => !all.some(({ name }) => name === route))
+  if (gone) throw new Error(`docs/openapi.yaml lacks ${gone}`)
   return api.tags
     .filter(({ name }) => name !== 'unrouted')
     .flatMap(({ name: tag, description }) => {
-      const own = all.filter(({ operation }) => operation.tags[0] === tag)
+      const own = all.filter(({ name, operation }) => operation.tags[0] === tag && !INTERNAL.includes(name))
       const routes = [...new Map(own.map((route) => [route.text, route.operation]))].map(([text, operation]) => ({
         names: own.filter((route) => route.text === text).map(({ name }) => name),
         operation,
       }))
       const section = ({ names, operation }: Route): string => `### ${names.join(', ')}\n\n${describe(operation, api)}`
-      return [`## ${description}\n`, ...(tag === 'health' ? healthChecks(routes, api) : routes.map(section))]
+      const others = `[openapi.yaml](openapi.yaml) describes what only Matriarch's own programs call: ${INTERNAL.map(code).join(', ')}.\n`
+      return [
+        `## ${description}\n`,
+        ...(tag === 'peer' ? [others] : []),
+        ...(tag === 'health' ? healthChecks(routes, api) : routes.map(section)),
+      ]
     })
     .join('\n')
 }
@@ -84,7 +122,7 @@ function healthChecks(routes: readonly Route[], api: OpenApi): readonly string[]
   return [
     table(['Route', 'Condition', 'Parameters'], rows),
     table(['Parameter', 'Meaning'], distinct(routes.flatMap(({ operation }) => parametersOf(operation, api)))),
-    table(['Status', 'Meaning'], distinct(routes.flatMap(({ operation }) => statusesOf(operation, api)))),
+    statusList(distinct(routes.flatMap(({ operation }) => statusesOf(operation, api)))),
   ]
 }
 
@@ -95,9 +133,12 @@ function describe(operation: Operation, api: OpenApi): string {
     `${operation.summary.replace(/\.?\s*$/, '.')}${isProtected(operation) ? ' **Protected.**' : ''}\n`,
     ...(parameters.length > 0 ? [table(['Parameter', 'Meaning'], parameters)] : []),
     ...(body.properties ? [fieldTable(body)] : []),
-    table(['Status', 'Meaning'], statusesOf(operation, api)),
+    statusList(statusesOf(operation, api)),
   ].join('\n')
 }
+
+const statusList = (statuses: readonly Row[]): string =>
+  statuses.map(([status, meaning]) => `- **${status}** ${meaning.replace(/\.?\s*$/, '.')}\n`).join('')
 
 const isProtected = ({ security }: Operation): boolean => security.some((scheme) => Object.keys(scheme).length > 0)
 
@@ -109,7 +150,8 @@ const parametersOf = ({ parameters = [] }: Operation, { components }: OpenApi): 
 const statusesOf = (operation: Operation, { components }: OpenApi): readonly Row[] =>
   Object.entries(operation.responses)
     .filter(([status, { $ref = '' }]) => status !== 'default' && !(isProtected(operation) && REFUSALS.includes($ref)))
-    .map(([status, response]) => [status, resolve(response, components.responses).description ?? ''])
+    .map(([status, response]): Row => [status, resolve(response, components.responses).description ?? ''])
+    .filter(([, meaning]) => !GENERAL.includes(meaning))
 
 function resolve<T extends Part>(part: T, known: Readonly<Record<string, T>>): T {
   const found = part.$ref === undefined ? part : known[part.$ref.split('/').at(-1) ?? '']
