@@ -65,7 +65,6 @@ const INTERNAL = [
   'POST /backup-storage',
   'POST /rejoin-check',
   'POST /upgrade',
-  'POST /superuser-password',
 ]
 
 interface Route {
