@@ -4,7 +4,7 @@ import * as v from 'valibot'
 import type { Reported, Sentence } from '../problems/kind.ts'
 import { REPORTED } from '../problems/reported/index.ts'
 import { shortTextOf, textOf, WORDING, type Wording, wordingOf } from '../problems/wording.ts'
-import type { Json, JsonObject } from '../text/json.ts'
+import type { JsonObject } from '../text/json.ts'
 import { json, line, listOf, nonEmptyText, object, or, orAbsent, read, text } from '../text/schema.ts'
 import { inOneLine } from '../text/values.ts'
 import { type Severity } from './problem.ts'
@@ -143,6 +143,6 @@ const PUBLISHED = listOf(
 )
 
 /** Malformed entries are left out, and long texts are cut. */
-export function parseProblems(value: Json | undefined): readonly MemberProblem[] {
+export function parseProblems(value: unknown): readonly MemberProblem[] {
   return Array.isArray(value) ? (read(PUBLISHED, value.slice(0, PROBLEM_CODES.length)) ?? []).map(checked) : []
 }
