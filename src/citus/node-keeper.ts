@@ -5,9 +5,8 @@ import type { CoordinatorApi, NodeTable } from '../ports/citus.ts'
 import { type Budget, type Clock, withBudget } from '../ports/clock.ts'
 import type { StoreOutcome } from '../ports/dcs.ts'
 import type { Log } from '../ports/log.ts'
-import { type Groups, withUsableAddresses } from './addresses.ts'
 import { NodeWork } from './node-work.ts'
-import { wantedNodes } from './nodes.ts'
+import { type Groups, wantedNodes, withUsableAddresses } from './nodes.ts'
 
 export interface KeeperParts {
   readonly clock: Clock

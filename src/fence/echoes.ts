@@ -12,7 +12,7 @@ import { raiseAutogroup } from '../system/priority.ts'
 
 /**
  * The lease file consists of 8-byte words, each a 6-byte value and a 2-byte checksum, as in fence/guard.c. This is the offset of the word that says
- * how many voters it takes to renew the lease. Earlier releases leave the words of this module at 0.
+ * how many voters it takes to renew the lease.
  */
 const NEEDED_AT = 120
 /** Each voter has three times: when its echoes may begin, and where its lease ends by its last heartbeat and by its last echo. */

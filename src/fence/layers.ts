@@ -65,3 +65,12 @@ export class FenceLayers implements Fence {
     await this.#guard.disable()
   }
 }
+
+/** A fence that does nothing, so that only the agent itself stops a primary. */
+export const noFence: Fence = {
+  activate: async () => true,
+  isRunning: false,
+  isHealthy: true,
+  keepAlive: async () => {},
+  disable: async () => {},
+}

@@ -161,11 +161,7 @@ export function journalProblemChanges(ha: Pick<Ha, 'memory' | 'journal' | 'probl
  * The member key's fields for the WAL position, timeline and replication state. The same observation also updates the problems of archiving and
  * checksums, and whether this standby has WAL past the point where the cluster left its timeline (`isPastFork`).
  */
-async function walPositionFields(
-  ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'identity' | 'log' | 'postgres' | 'problems' | 'sql' | 'probes'>,
-  observation: Observation,
-  signal: AbortSignal,
-): Promise<JsonObject> {
+async function walPositionFields(ha: OwnMember, observation: Observation, signal: AbortSignal): Promise<JsonObject> {
   updateReport(ha.memory, { archive: reportArchiving(ha, observation) })
   ha.problems.report('checksum_failures', observation.checksumFailures ? {} : null, (text) => ha.log.error(text))
   // The timeline that the agent remembers for this server may be outdated after a promotion.

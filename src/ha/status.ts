@@ -18,7 +18,7 @@ import type { Observation } from '../ports/postgres-sql.ts'
 import { publishFailsafeRecord } from './lease/failsafe.ts'
 import { observeServer, type ServerScope, slotPositions, walPosition } from './local-server.ts'
 import { lacksTimeline, maintainHistory } from './lock/history.ts'
-import { retainedSlots } from './retention/retention.ts'
+import { retainedSlots } from './retention/slots.ts'
 import { type Cycle, type Ha, withDcsBudget } from './world.ts'
 
 /** What the agent needs to build and write the `status` key. */

@@ -10,6 +10,8 @@ import { successorOf, type Upstream } from '../ports/upstream.ts'
 import { livingPrimary } from './leadership/facts/free-lock.ts'
 import { type Cycle, holdsLock } from './world.ts'
 
+type Scope = Pick<Cycle, 'view' | 'settings' | 'name' | 'identity' | 'memory' | 'clock'>
+
 /**
  * The server that this member should follow, which is never its own; `null`: there is no upstream. A standby leader follows the remote primary. Any
  * other standby follows the first of these that exists:
@@ -18,10 +20,7 @@ import { type Cycle, holdsLock } from './world.ts'
  * 3. The leader.
  * 4. While the lock is free, the last leader, as long as that server still takes writes.
  */
-export function chooseUpstream(
-  c: Pick<Cycle, 'view' | 'settings' | 'name' | 'identity' | 'memory' | 'clock'>,
-  { isStart = false } = {},
-): Upstream | null {
+export function chooseUpstream(c: Scope, { isStart = false } = {}): Upstream | null {
   const { tags } = c.identity()
   if (isNostream(tags)) return null
   // A pause can leave a standby cluster without a leader. A running server is then not pointed at the remote primary. A server that is being
@@ -43,12 +42,7 @@ export function chooseUpstream(
  * (data/reused-timeline.ts). Once a comparison has proven that, the standby does not stream. An unproven suspicion stops it only up to `reuse.until`,
  * and not during an election, in which a candidate may wait for this standby.
  */
-function mustNotStream({
-  view,
-  settings,
-  memory,
-  clock,
-}: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock'>): boolean {
+function mustNotStream({ view, settings, memory, clock }: Scope): boolean {
   const { reuse } = memory.divergence
   if (reuse === null || settings.paused || settings.standbyCluster) return false
   return reuse.isProven || (isLocked(view) && reuse.until !== null && clock.now() < reuse.until)
@@ -63,7 +57,7 @@ function isOldPrimary(view: ClusterView, { name, data }: Member): boolean {
 }
 
 /** The member whose lock is gone, if its server still runs as a primary. */
-function lastLeader(c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock'>): Member | null {
+function lastLeader(c: Scope): Member | null {
   const server = isLocked(c.view) ? null : livingPrimary(c)?.server
   return server?.kind === 'member' ? server.member : null
 }

@@ -17,9 +17,8 @@ import {
   trustAfterRead,
 } from './leadership/facts/dcs-trust.ts'
 import { restartRaceWaits } from './leadership/facts/free-lock.ts'
-import { endConsentAfterOutage, hasGivenFailsafeConsent } from './lease/failsafe.ts'
+import { endConsentAfterOutage, hasGivenFailsafeConsent, withFailsafeLeader } from './lease/failsafe.ts'
 import { forgetLease } from './lease/lease.ts'
-import { withFailsafeLeader } from './lease/promised-leader.ts'
 import type { LastRead, Memory } from './memory.ts'
 import { beginDcsDistrust, hasLostKeys, NO_DISTRUST } from './retention/doubtful-read.ts'
 import { type Cycle, type Ha, journalSeen, type OneCycle, withDcsBudget } from './world.ts'

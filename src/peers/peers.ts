@@ -89,8 +89,8 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
   }
 
   /**
-   * Releases a member from its failsafe consent, the promise not to take the lock while this primary runs without the DCS. The method is DELETE
-   * because Patroni and older releases refuse it unread. They could take any POST for a new failsafe check, and renew their consent.
+   * Releases a member from its failsafe consent. The method is DELETE because Patroni refuses that unread. It could
+   * take any POST for a new failsafe check, and renew its consent.
    */
   async endFailsafe({ name, apiUrl }: PeerAddress, release: FailsafeRelease, budget: Budget): Promise<boolean> {
     const url = withPath(apiUrl, '/failsafe')
@@ -111,7 +111,7 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
       budget,
     )
     if (reply.kind === 'silent') return 'pending'
-    // The body is checked, because Patroni and older agents do not know `/probe` and answer it as a health check.
+    // The body is checked, because Patroni does not know `/probe` and answers it as a health check.
     const document = parseJson(reply.body)
     return PROBE_ANSWERS.find((known) => isObject(document) && document['result'] === known) ?? 'unavailable'
   }

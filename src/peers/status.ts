@@ -1,7 +1,7 @@
 /*
- * Turns another member's answer to `GET /patroni` into the facts that an election needs: whether it is a primary, where its WAL ends, and whether it
- * is stopped or about to start. A Matriarch standby adds the section `vote`, with the proven end of its WAL. Patroni and older releases report only
- * the received and the replayed LSN.
+ * Turns another member's answer to `GET /patroni` into the facts that an election needs: whether it is a primary, where
+ * its WAL ends, and whether it is stopped or about to start. A Matriarch standby adds the section `vote`, with the
+ * proven end of its WAL. Patroni reports only the received and the replayed LSN.
  */
 import { parseRole } from '../cluster/instance.ts'
 import { isNofailover } from '../cluster/keys/tags.ts'
@@ -107,10 +107,7 @@ function isStopped({ state, role }: JsonObject): boolean {
   return state === 'stopped' || state === 'crashed' || state === 'creating replica'
 }
 
-/**
- * Returns the higher of the received and the replayed LSN, which are all that Patroni and older releases report. After a restart their server may
- * have more WAL on disk than either.
- */
+/** This is all that Patroni reports. After a restart its server may have more WAL on disk than either. */
 function receivedOrReplayed(wal: JsonObject) {
   return maxLsn(parseLsn(wal['received_location']), parseLsn(wal['replayed_location']))
 }

@@ -31,6 +31,7 @@ import type { Dcs } from './dcs.ts'
 import type { Insight } from './insight.ts'
 import type { CycleRecord } from './journal.ts'
 import type { FailsafeRelease, ProbeAnswer, ProbeQuestion } from './peers.ts'
+import type { PendingRestart } from './postgres-settings.ts'
 import type { ObservationOutcome } from './postgres-sql.ts'
 import type { RequestAnswer } from './request-answer.ts'
 import type { RoutingApi } from './routers.ts'
@@ -73,7 +74,7 @@ export interface MemberStatus {
   readonly configuredTags: Tags
   /** These include the tags that the agent overrides for a while, such as `nosync` on a standby that is about to stop. */
   readonly effectiveTags: Tags
-  readonly pendingRestart: Readonly<Record<string, { readonly old_value: string; readonly new_value: string }>>
+  readonly pendingRestart: PendingRestart
   /** These faults need an administrator. The field is absent if there are none. */
   readonly problems?: readonly MemberProblem[]
   /** The text of the problem `setting_ignored`. It is not in `problems`, because earlier releases treat an unknown code there as an error. */
@@ -195,10 +196,7 @@ export interface AgentControl {
   bootstrap(budget: Budget): Promise<RequestAnswer>
   /** Gives the superuser in the running primary the password of the local configuration. @returns what went wrong */
   setSuperuserPassword(signal: AbortSignal): Promise<string | null>
-  reinitialize(
-    request: { readonly force: boolean; readonly fromLeader: boolean; readonly allowSlotLoss?: boolean },
-    budget: Budget,
-  ): Promise<RequestAnswer>
+  reinitialize(request: ReinitializeRequest, budget: Budget): Promise<RequestAnswer>
   /**
    * Checks whether any member could take over under this request.
    * @returns `null` if one could, and otherwise the refusal for the client
@@ -241,4 +239,13 @@ export interface PartnerCopy {
   /** Where the partner has the binaries; `null`: in the usual places. */
   readonly binDir: string | null
   readonly bytes: number
+}
+
+export interface ReinitializeRequest {
+  /** Cancels any long action that runs. */
+  readonly force: boolean
+  /** Copies the leader with pg_basebackup, instead of using the usual source and replica methods. */
+  readonly fromLeader: boolean
+  /** Permits the loss of logical slots that the primary lacks. It defaults to `force`. */
+  readonly allowSlotLoss?: boolean
 }

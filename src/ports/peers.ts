@@ -10,12 +10,9 @@ import type { Budget } from './clock.ts'
 
 /** What another member says about itself over REST. */
 export type PeerStatus = ServerStatus & {
-  /**
-   * What the member knew of the partner site (the other cluster of a pair) when it lost the DCS as the primary. Patroni and older releases leave it
-   * out.
-   */
+  /** What the member knew of the partner site when it lost the DCS as the primary. Patroni leaves it out. */
   readonly partnerRecord?: PartnerRecord
-  /** A timeline that the member knows to exist and the DCS lacks, as after a restore of the DCS. Before 5.6 only a running standby reports it. */
+  /** A timeline that the member knows to exist and the DCS lacks, as after a restore of the DCS. */
   readonly heardTimeline?: Timeline
 }
 
@@ -42,7 +39,10 @@ type ServerStatus =
       readonly inRecovery: boolean
       /** Where the standby's WAL ends. It is 0 for a primary. */
       readonly lsn: WalEnd
-      /** The leader that this standby follows. Patroni and older releases leave this out, and their `lsn` may be that of an unfinished replay. */
+      /**
+       * The leader that this standby follows. Patroni leaves this out, and its `lsn` may be that of an unfinished
+       * replay.
+       */
       readonly follows?: string | null
       /** How far the standby has replayed, with the timeline of that position. */
       readonly replayed?: ReplayPoint
@@ -59,7 +59,7 @@ type ServerStatus =
       readonly watchdogFailed: boolean
       /** In failsafe mode, the member itself runs without the DCS, or less than one `ttl` ago it let the primary run without the DCS. */
       readonly failsafeActive?: true
-      /** The member leads, and its commits wait until another standby streams from it. Patroni and older releases do not report this. */
+      /** The member leads, and its commits wait until another standby streams from it. Patroni does not report this. */
       readonly lacksStandby?: true
     }
 
@@ -96,7 +96,7 @@ export interface Peers extends Distance {
   endFailsafe(member: PeerAddress, release: FailsafeRelease, budget: Budget): Promise<boolean>
   /** Has the member run one probe, by GET /probe. */
   probe(member: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer>
-  /** Has the member try a replication login to `upstream`, by POST /rehearsal. `null`: it does not answer, or runs Patroni or an older release. */
+  /** Has the member try a replication login to `upstream`. `null`: it does not answer, or runs Patroni. */
   rehearse(member: PeerAddress, upstream: string, budget: Budget): Promise<RehearsedLogin | null>
   /** Whether anything answers at GET /liveness of this REST server. */
   isAlive(apiUrl: string, budget: Budget): Promise<boolean>

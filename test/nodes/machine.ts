@@ -14,7 +14,7 @@ import {
 import { join } from 'node:path'
 import { tini } from '../../scripts/provision/containers.ts'
 import { containerRuntime, PAUSE_IMAGE } from '../../scripts/provision/node-runtime.ts'
-import { systemIoctl } from '../../src/fence/ioctl.ts'
+import { systemIoctl } from '../../src/fence/linux-watchdog.ts'
 import { sh } from '../harness/checkouts.ts'
 import { command } from '../harness/shell.ts'
 import { until } from '../harness/wait.ts'

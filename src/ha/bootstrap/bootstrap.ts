@@ -16,7 +16,7 @@ import type { RequestAnswer } from '../../ports/request-answer.ts'
 import { endLongAction } from '../demotion/demotion.ts'
 import { reportOutage } from '../failures/store-outage.ts'
 import { guardLease } from '../lease/lease.ts'
-import { isPrimary, type ServerScope } from '../local-server.ts'
+import { isPrimary } from '../local-server.ts'
 import { takeLock } from '../lock/lock.ts'
 import { beginOrBusy } from '../long-action.ts'
 import type { Bootstrapping, Memory } from '../memory.ts'
@@ -102,9 +102,7 @@ function mayCreateCluster({ bootstrap, identity }: Pick<Ha, 'bootstrap' | 'ident
  * cluster that began before that would take the key, and the old members could not join it. So a member that has lost its data waits while
  * another member may have some, and for `ttl` if it knows that there was a cluster.
  */
-function mustWaitForData(
-  c: EarlierDataScope & Pick<Cycle, 'settings' | 'memory' | 'clock' | 'journal' | 'log'>,
-): boolean {
+function mustWaitForData(c: Cycle): boolean {
   const { memory, settings, clock } = c
   const obstacle = signOfEarlierData(c)
   // The configuration is judged last, because a member of an existing cluster must not be told to change its passwords.
@@ -227,9 +225,7 @@ export async function continueBootstrap(c: Cycle): Promise<CycleResult> {
   }
 }
 
-async function attemptFacts(
-  c: EarlierDataScope & ServerScope & Pick<Cycle, 'settings' | 'dataDirectory' | 'log'>,
-): Promise<AttemptFacts> {
+async function attemptFacts(c: Cycle): Promise<AttemptFacts> {
   const { memory, dataDirectory, postgres } = c
 
   const { isSetUp } = memory.bootstrap

@@ -95,12 +95,7 @@ export async function standDown(c: Cycle, { server, releasesLock }: Omit<Obstacl
 }
 
 /** @returns false: the server could not be stopped */
-async function stopServerWithoutData({
-  postgres,
-  lifecycle,
-  settings,
-  signal,
-}: Pick<Cycle, 'postgres' | 'lifecycle' | 'settings' | 'signal'>): Promise<boolean> {
+async function stopServerWithoutData({ postgres, lifecycle, settings, signal }: Cycle): Promise<boolean> {
   postgres.setRole('uninitialized')
   const request = { mode: 'immediate', checkpoint: false, limitMs: settings.retryTimeoutMs, untilFenced: true } as const
   if (postgres.isAlive()) return (await lifecycle.stop(request, signal)) === 'stopped'

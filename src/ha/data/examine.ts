@@ -1,24 +1,24 @@
 /**
- * Compares this member's WAL and timeline history with those of the leader's server. That answers two questions: whether the member has diverged and
- * needs a repair (compare-histories.ts), and whether its data may be given up without losing commits (the verdict, data-verdict.ts).
- *
- * A restored DCS can forget a promotion, so that two histories get one timeline number. That is called *reuse* here. A member that has seen a sign of
- * it (`memory.divergence.reuse`, reused-timeline.ts) waits for a comparison before it streams. That comparison proves the reuse or rules it out.
+ * Compares this member's WAL and timeline history with those of the leader's server. That answers two questions:
+ * whether the member has diverged and needs a repair (compare-histories.ts), and whether its data may be given up
+ * without losing commits (data-verdict.ts). It also proves or rules out that a timeline number was used twice
+ * (reused-timeline.ts).
  */
 import { replicatefrom } from '../../cluster/keys/tags.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
-import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
+import { printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { MISLED_REWIND, misleadsRewind } from '../../cluster/wal/misled-rewind.ts'
 import { historyExcerpt } from '../../cluster/wal/timeline.ts'
 import { isWalUnreadable } from '../../cluster/wal/wal-end.ts'
 import { withBudget } from '../../ports/clock.ts'
-import type { LastChange, LocalPosition, RewindSource, WalMatch } from '../../ports/postgres-recovery.ts'
+import type { LocalPosition, RewindSource, WalMatch } from '../../ports/postgres-recovery.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { type Cycle, decided } from '../world.ts'
 import {
   compareHistories,
   type HistoryComparison,
   isNumberUsedTwice,
+  type LocalEnd,
   lossOf,
   lossText,
   OTHER_WAL,
@@ -54,11 +54,9 @@ export function askLeaderHistory(
   return withBudget(c.clock, SOURCE_ANSWER_MS, c.signal, (budget) => c.recovery.rewindSource(source, budget.signal))
 }
 
-interface Examination {
+/** `end` is 0 if the end of the local WAL is not known. */
+interface Examination extends LocalEnd {
   readonly found: HistoryComparison
-  /** The end of the local WAL; 0 if it is not known. */
-  readonly end: Lsn
-  readonly lastChange: LastChange | null
   readonly verdict: DataVerdict
   /** pg_rewind would leave diverged changes behind, so only a new copy repairs the data. */
   readonly misleads: boolean

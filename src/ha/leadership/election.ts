@@ -26,6 +26,8 @@ import { clearRequestAsWinner } from './gathering/operator-request.ts'
 import { ELECTION_POLL_MS } from './rules/rule.ts'
 import { judgeCandidacy } from './take-lock.ts'
 
+type Scope = ElectionSources & OwnMember & StoreReader & Pick<Cycle, 'alarm'>
+
 /** A member with a stalled disk waits this long for another member to take the lock. */
 const STALLED_DISK_MS = 2000
 
@@ -45,9 +47,7 @@ const WAIT_FOR_WINNER_MS = 250
  * - `unconfirmed`: the DCS has granted the lock, but after the next read this member does not count as the leader.
  * - `own key`: the cycle's view was outdated, and this member has the lock already.
  */
-export async function runForLock(
-  c: ElectionSources & OwnMember & StoreReader & Pick<Cycle, 'alarm'>,
-): Promise<Facts['lock'] | 'own key'> {
+export async function runForLock(c: Scope): Promise<Facts['lock'] | 'own key'> {
   // The other members find a leader's server through its member key, so that key must exist before the lock does.
   if (!memberNamed(c.view, c.name)) await publishMember(c, c.signal)
   if (await isInRaceBackoff(c)) return 'deferred'
@@ -77,7 +77,7 @@ export async function runForLock(
 }
 
 /** Reads the view again. If the lock is still free, this waits a moment for the winner, and then reads once more. */
-async function reloadWithWinner(c: StoreReader & Pick<Cycle, 'view' | 'signal' | 'peers'>): Promise<void> {
+async function reloadWithWinner(c: Scope): Promise<void> {
   let isOver = false
   await awaitDcsEvent(c, withDistance(WAIT_FOR_WINNER_MS, 'dcs', c.peers), c.signal, ['leader'], async () => {
     isOver = !(await reloadView(c)) || isLocked(c.view)
@@ -90,9 +90,7 @@ async function reloadWithWinner(c: StoreReader & Pick<Cycle, 'view' | 'signal' |
  * Whether to put off the election (`primary_race_backoff`), because a primary that still sends WAL may only have lost the DCS. It takes one
  * `loop_wait` to see whether WAL arrives.
  */
-async function isInRaceBackoff(
-  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'sql' | 'log' | 'alarm'>,
-): Promise<boolean> {
+async function isInRaceBackoff(c: Scope): Promise<boolean> {
   const { settings, memory, clock } = c
   const isWanted = settings.primaryRaceBackoffMs > 0 && !settings.paused && !settings.standbyCluster
   // There is no backoff for a request that names its candidate, or without the WAL position of the previous cycle to compare with.

@@ -27,7 +27,7 @@ import { type Asker, askMembers, askMembersUntil, FORMER_LEADER_MS, journalAnswe
 import { requestInForce } from './gathering/operator-request.ts'
 import { ownPosition } from './gathering/own-position.ts'
 import { probeSuspectedPrimary } from './gathering/unattended-server.ts'
-import { standbyToCatchUpFrom } from './rules/catch-up.ts'
+import { standbyToCatchUpFrom } from './rules/best-copy.ts'
 import { areAnswersEnough, haveEnoughVotersAnswered, maySkipSilentVoters } from './rules/enough-answers.ts'
 import { whyDcsIsOutdated } from './rules/outdated-dcs.ts'
 import { isKnownStandbySilent } from './rules/returning-members.ts'
@@ -92,18 +92,10 @@ export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promis
 async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const position = await ownPosition(c)
   const { primarySeen, startSeenAt, gaveWayAt, returnedAt } = c.memory.freeLock
+  const waits = { primarySeen, startSeenAt, gaveWayAt }
   // A leader whose key fast failover has just revoked is suspended. It is not asked, and counts as stopped.
   const revokedLeader = c.fastFailover?.revokedLeader() ?? null
-  const unanswered: RaceFacts = {
-    ...own,
-    position,
-    revokedLeader,
-    unattended: null,
-    answers: [],
-    primarySeen,
-    startSeenAt,
-    gaveWayAt,
-  }
+  const unanswered: RaceFacts = { ...own, ...waits, position, revokedLeader, unattended: null, answers: [] }
   const asking = askOthers(c, unanswered)
   const stoppedMembers = asking.then(stoppedAmong, () => [])
   const [unattended, answers] = await Promise.all([

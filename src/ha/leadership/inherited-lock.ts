@@ -15,6 +15,8 @@ import { synchronousStandby } from './rules/race-rules.ts'
 import { decide, type Rule, standBack, warning } from './rules/rule.ts'
 import type { SuccessorSearch } from './succession/successors.ts'
 
+type Scope = SuccessorSearch & Pick<Cycle, 'memory' | 'identity'>
+
 interface InheritedLockFacts extends OutdatedDcsFacts {
   /** `null`: the timeline is not known, or it does not matter because this is a standby cluster. */
   readonly timeline: Timeline | null
@@ -89,15 +91,12 @@ export async function whyNotPromoteOnInheritedLock(
  * promotion.
  * @param timeline the timeline of its last checkpoint
  */
-export function whyNotStartOnInheritedLock(
-  c: SuccessorSearch & Pick<Cycle, 'memory' | 'identity'>,
-  timeline: Timeline | null,
-): Promise<string | null> {
+export function whyNotStartOnInheritedLock(c: Scope, timeline: Timeline | null): Promise<string | null> {
   return askAndJudge(c, LATER_LEADER_RULES, { position: null, timeline })
 }
 
 async function askAndJudge(
-  c: SuccessorSearch & Pick<Cycle, 'memory' | 'identity'>,
+  c: Scope,
   rules: readonly Rule<InheritedLockFacts>[],
   own: Pick<InheritedLockFacts, 'position' | 'timeline'>,
 ): Promise<string | null> {

@@ -28,6 +28,8 @@ import {
 import { decide, type Verdict } from './rules/rule.ts'
 import { logReasons } from './succession/successors.ts'
 
+type Candidate = ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>
+
 /**
  * Whether this member should try to take the free lock. `OWN_RULES` judge it first, without asking any other member. Three cases follow:
  * 1. They let a standby lead, which they do only for an order in a pause. `judgeOrderInPause` then checks that the old primary has stopped.
@@ -37,7 +39,7 @@ import { logReasons } from './succession/successors.ts'
  * An order is a manual failover, or any request in a pause, that names this member. It skips the comparison of WAL, and `noteWin` records whether the
  * lock would be won that way or by the usual rules (`votes`).
  */
-export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
+export async function judgeCandidacy(c: Candidate): Promise<boolean> {
   const own = await gatherOwnFacts(c)
   // The candidate of a new request gets the whole time to take the lock.
   const request = own.request?.version ?? null
@@ -118,10 +120,7 @@ function reportOutdatedDcs(c: Pick<Cycle, 'problems' | 'log'>, objection: Verdic
 }
 
 /** Logs and journals a verdict, schedules the next cycle if it waits, and clears the `failover` key if it withdraws the request. */
-async function recordVerdict(
-  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'alarm' | 'dcs' | 'journal' | 'log'>,
-  verdict: Verdict,
-): Promise<void> {
+async function recordVerdict(c: Candidate, verdict: Verdict): Promise<void> {
   const { objection, lookAgainAt } = verdict
   logReasons(c, verdict)
   if (lookAgainAt !== null) c.alarm.set(lookAgainAt)

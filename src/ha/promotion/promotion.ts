@@ -144,7 +144,7 @@ async function getClearance(c: Cycle, lock: Facts['lock']): Promise<Clearance> {
 }
 
 /** The `pre_promote` script may take long, so it runs beside the cycles that renew the lock. The next cycle acts on its answer. */
-async function runScript(c: Pick<Cycle, 'memory' | 'lifecycle' | 'log' | 'clock'>, signal: AbortSignal): Promise<void> {
+async function runScript(c: Cycle, signal: AbortSignal): Promise<void> {
   let answer: 'none' | 'passed' | 'failed' = 'none'
   updatePromotion(c.memory, { prePromote: 'running' })
   try {
@@ -159,14 +159,7 @@ async function runScript(c: Pick<Cycle, 'memory' | 'lifecycle' | 'log' | 'clock'
 }
 
 /** @returns false if PostgreSQL refused or ended, so that the next attempt backs off */
-async function promote(
-  c: Pick<
-    Cycle,
-    'memory' | 'settings' | 'clock' | 'signal' | 'coordinator' | 'lifecycle' | 'postgres' | 'sql' | 'fence' | 'journal'
-  >,
-  timeline: Timeline,
-  signal: AbortSignal,
-): Promise<boolean> {
+async function promote(c: Cycle, timeline: Timeline, signal: AbortSignal): Promise<boolean> {
   const { memory } = c
   // No await stands between this check and the request, so a lease that has ended promotes nothing.
   if (isLeader(c)) {
@@ -181,7 +174,7 @@ async function promote(
 }
 
 /** A server that got the request, or does not answer, may take writes at any moment and has to stay fenced. */
-async function staysStandby({ postgres, sql, signal }: Pick<Cycle, 'postgres' | 'sql' | 'signal'>): Promise<boolean> {
+async function staysStandby({ postgres, sql, signal }: Cycle): Promise<boolean> {
   if (postgres.role === 'promoted' || postgres.role === 'primary') return false
   if (!postgres.isAlive()) return true
   const seen = await sql.observeNow(signal)

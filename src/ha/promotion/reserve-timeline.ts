@@ -9,15 +9,17 @@ import { backlogAt } from '../../cluster/wal/archiving.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import { highestCredible, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { lastLsnAfterElection } from '../leadership/gathering/own-position.ts'
-import { observeServer, type ServerScope, walPosition } from '../local-server.ts'
+import { observeServer, walPosition } from '../local-server.ts'
 import { lastSegmentOf } from '../retention/archive-need.ts'
 import { asLastLeader, currentSlotRecords, type StatusScope } from '../status.ts'
 import { type Cycle, journalAction, withDcsBudget } from '../world.ts'
 import { updatePromotion } from './attempt.ts'
 
+type Scope = StatusScope & Pick<Cycle, 'journal' | 'archiveWatch'>
+
 /** Reserves the number of the next timeline in the DCS, before PostgreSQL is promoted. */
 export async function reserveTimeline(
-  c: StatusScope & Pick<Cycle, 'journal' | 'archiveWatch'>,
+  c: Scope,
 ): Promise<{ readonly timeline: Timeline } | { readonly obstacle: string }> {
   const { view, memory, sql, dcs } = c
   const { reserved, isReservationUsed } = memory.promotion
@@ -61,10 +63,7 @@ export async function reserveTimeline(
  * Passes the range of WAL that the last primary had not archived from the `status` key to this member's archive monitor. That is skipped in a
  * switchover, where the former primary archives the WAL itself. It is also skipped for a range on another timeline, which an earlier leader has left.
  */
-async function inheritArchiveBacklog(
-  c: ServerScope & Pick<Cycle, 'name' | 'view' | 'archiveWatch'>,
-  own: Timeline,
-): Promise<void> {
+async function inheritArchiveBacklog(c: Scope, own: Timeline): Promise<void> {
   const { leader, lastLsn } = c.view.status
   const oldest = leader?.unarchived
   if (!oldest?.startsWith(timelineHex(own)) || leader?.name === c.name || c.view.failover?.leader) return
@@ -74,11 +73,7 @@ async function inheritArchiveBacklog(
   c.archiveWatch?.inherit(backlogAt(oldest, at, seen.archiver.segmentBytes))
 }
 
-async function askArchiveAhead(
-  c: ServerScope & Pick<Cycle, 'view' | 'archiveWatch'>,
-  own: Timeline,
-  next: Timeline,
-): Promise<void> {
+async function askArchiveAhead(c: Scope, own: Timeline, next: Timeline): Promise<void> {
   const seen = c.archiveWatch && (await observeServer(c))
   if (!seen?.archiver) return
   const end = maxLsn(walPosition(seen), c.memory.position.proof?.end)

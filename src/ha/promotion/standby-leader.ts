@@ -46,9 +46,7 @@ export async function followRemotePrimary(
  * may have forked before the end of the local WAL. An older remote timeline is never a reason to go back, because the server at that
  * address may have been restored, or may be a lost primary that has returned.
  */
-async function remoteIsOnNewerTimeline(
-  c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery' | 'sql'>,
-): Promise<boolean> {
+async function remoteIsOnNewerTimeline(c: Follower): Promise<boolean> {
   const { settings, memory, postgres, recovery } = c
   const remote = remoteMember(c)
   if (!remote || !settings.standbyCluster?.host || settings.paused || isStarting(postgres.state)) return false

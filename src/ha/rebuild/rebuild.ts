@@ -1,15 +1,13 @@
 /**
- * Rebuilds a standby, that is, replaces its data by a new copy without being asked. A standby that needs WAL which no longer exists never catches up,
- * and only a new copy cures it. But a refused login or a slow archive looks the same at first, and the old data may hold commits that no other member
- * has. So a standby that gets no WAL (it is "stuck") goes through these steps:
+ * Rebuilds a standby, that is, replaces its data by a new copy without being asked. A standby that needs WAL which no
+ * longer exists never catches up, and only a new copy cures it. But a refused login or a slow archive looks the same at
+ * first, and the old data may hold commits that no other member has. So a standby that gets no WAL (it is "stuck") goes
+ * through these steps:
  * 1. It tries a replication login and reads PostgreSQL's log, to report a simple cause early.
  * 2. It searches for the missing WAL, beside the cycle.
- * 3. If that WAL is gone, it checks whether the leader has all its commits (the `proof`), and verdict.ts judges.
+ * 3. If that WAL is gone, it checks whether the leader has all its commits, and verdict.ts judges.
  * 4. It claims its turn in its member key, because members rebuild one at a time.
  * 5. It judges all facts again, and then replaces the data.
- *
- * `memory.rebuild` keeps the results between the cycles: `logged` is the error in the log, `found.wal` the result of the last search, and
- * `found.data` the proof of step 3. `claim` is the time of the claim, and lasts until the new copy streams or is stuck too.
  */
 
 import { isStarting } from '../../cluster/instance.ts'
@@ -237,7 +235,7 @@ async function rebuild(
     // This reason is reported only if the replica still lacks WAL afterwards.
     const reason =
       'reason' in outcome ? outcome.reason : isCopied ? 'the new copy lacks WAL too' : 'it failed; see the log'
-    // An outcome with a `reason` means that the copy was ruled out, and the data are unchanged.
+    // A copy that was ruled out has changed no data.
     const keptData = keepsOldData && !('reason' in outcome)
     change(memory, {
       ...NOT_STUCK,

@@ -15,7 +15,7 @@ import { requestComparison } from '../data/divergence.ts'
 import { type OwnTimeline, watchForReuse } from '../data/reused-timeline.ts'
 import { isSyncActive } from '../leadership/facts/facts.ts'
 import { livingPrimary } from '../leadership/facts/free-lock.ts'
-import { observeServer, type ServerScope, streamedTimeline } from '../local-server.ts'
+import { observeServer, streamedTimeline } from '../local-server.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import type { Facts } from '../situation/situation.ts'
@@ -110,11 +110,7 @@ async function reconcile(c: Follower, following: CycleResult, isBehindRemote: bo
  * Whether the standby has to be woken by a reload. A standby that could not reach its upstream sleeps for `wal_retrieve_retry_interval` (5 s), and
  * synchronous commits on a restarted primary would wait as long. This returns true only once for each restart of the upstream.
  */
-function needsWakeUp(
-  c: Pick<Cycle, 'memory' | 'view' | 'settings' | 'postgres'>,
-  upstream: Upstream | null,
-  isStreaming: boolean,
-): boolean {
+function needsWakeUp(c: Follower, upstream: Upstream | null, isStreaming: boolean): boolean {
   const { memory } = c
   const member = upstream?.kind === 'member' ? upstream.member : null
   const hasReturned = member?.data.state === 'running' && member.name === memory.stoppedUpstream
@@ -148,7 +144,7 @@ async function historyFacts(c: Follower, isBehindRemote: boolean): Promise<Omit<
  */
 
 /** Whether this standby has to be restarted to follow its leader. That is tried only once for each timeline of the cluster. */
-async function isStuckAtFork(c: ServerScope & Pick<Cycle, 'view' | 'settings' | 'dataDirectory'>): Promise<boolean> {
+async function isStuckAtFork(c: Follower): Promise<boolean> {
   const { memory, dataDirectory } = c
   const { history } = c.view
   const [ownTimeline, leaderTimeline] = [memory.position.timeline, clusterTimeline(history)]

@@ -12,8 +12,8 @@ import { elapsedMs } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { type DemotionTerms, demote, endLongAction } from '../demotion/demotion.ts'
-import { objectionToStop } from '../demotion/gentle-stop.ts'
 import { awaitReplay, objectionBeforeStop } from '../demotion/handover.ts'
+import { objectionToStop } from '../demotion/waiting-clients.ts'
 import { clearFailoverRequest } from '../leadership/gathering/operator-request.ts'
 import { switchoverTargets } from '../leadership/succession/caught-up.ts'
 import { handoverObstacle } from '../leadership/succession/successors.ts'
@@ -131,8 +131,7 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   const successors = due && due.kind !== 'go' ? due : await checkSlots(c, request, seen)
   if (successors.kind === 'name') return nameCandidate(c, request, successors)
   if (successors.kind === 'refused') return stayLeader(c, successors.because)
-  // While clients can still write, the leader waits for a successor to receive the WAL flushed so far, and then for its replay. Then
-  // `objectionToStop` has the routers hold their clients, if a gentle switchover or `routing.required` demands that.
+  // While clients can still write, the leader waits for a successor to receive and replay the WAL flushed so far.
   const flushed = seen && !seen.inRecovery ? seen.primaryLsn : null
   const lagObjection = flushed === null ? null : await objectionBeforeStop(c, flushed)
   if (lagObjection === null && seen && !seen.inRecovery) await awaitReplay(c, seen)
@@ -157,7 +156,7 @@ async function checkDueRequest(c: Cycle, request: FailoverRequest): Promise<Succ
  * @returns whether it was written. After a failure the loop backs off, so that the refused logins are not repeated at once
  */
 async function nameCandidate(
-  c: DismissScope,
+  c: Cycle,
   request: FailoverRequest,
   { candidate, because }: { readonly candidate: string; readonly because: string },
 ): Promise<boolean> {
@@ -171,10 +170,8 @@ async function nameCandidate(
   return isWritten
 }
 
-type DismissScope = Pick<Cycle, 'name' | 'mutex' | 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>
-
 /** Refuses the switchover from within the long action. That runs beside the cycles, so it takes their mutex to remove the request, which then counts as handled. */
-async function stayLeader(c: DismissScope, because: string): Promise<true> {
+async function stayLeader(c: Cycle, because: string): Promise<true> {
   await c.mutex.runUnlessAborted(async () => {
     await dismissRequest(c, `switchover: I stay the leader: ${because}`, `${c.name} stays the leader: ${because}`)
   }, c.signal)
@@ -182,10 +179,7 @@ async function stayLeader(c: DismissScope, because: string): Promise<true> {
 }
 
 /** Starts the stopped primary again on its timeline. A server that was not promoted yet is left to the next cycle. */
-async function resume(
-  c: DismissScope & Pick<Cycle, 'settings' | 'postgres' | 'dataDirectory' | 'fence' | 'lifecycle'>,
-  because: string,
-): Promise<void> {
+async function resume(c: Cycle, because: string): Promise<void> {
   await stayLeader(c, `${because}. PostgreSQL was stopped, and a failover may follow if it does not start again`)
   // While killed processes still hang in I/O, the data directory must be left alone.
   if (c.postgres.hasKilledProcesses || !(await comesUpAsPrimary(c))) return
@@ -197,11 +191,7 @@ async function resume(
 }
 
 /** Removes the request from the DCS. `why` goes to the log and the journal, and `refusal` to the member that waits for the outcome. */
-async function dismissRequest(
-  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>,
-  why: string | null,
-  refusal?: string,
-): Promise<null> {
+async function dismissRequest(c: Cycle, why: string | null, refusal?: string): Promise<null> {
   if (why !== null) c.log.warning(why)
   c.log.info('The request is dismissed, and removed from the failover key')
   journalAction(c, 'dismiss request', { because: why })

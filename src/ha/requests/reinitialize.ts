@@ -6,22 +6,16 @@
 import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
 import { lastSlotCopiesText } from '../../cluster/last-slots.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
+import type { ReinitializeRequest } from '../../ports/control.ts'
 import type { RequestAnswer } from '../../ports/request-answer.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { usableSlots } from '../member-key.ts'
 import { type CopyScope, chooseCloneSource, isPromotionAhead, obstacleToCopy } from '../recovery/clone.ts'
 import { reinitializeFrom } from '../recovery/replace-data.ts'
-import { freshCycle, type StoreReader } from '../view-loading.ts'
+import { freshCycle } from '../view-loading.ts'
 import { type Ha, holdsLock } from '../world.ts'
 
-export interface ReinitializeRequest {
-  /** Cancels any long action that runs. */
-  readonly force: boolean
-  /** Copies the leader with pg_basebackup, instead of using the usual source and replica methods. */
-  readonly fromLeader: boolean
-  /** Permits the loss of logical slots that the primary lacks. It defaults to `force`. */
-  readonly allowSlotLoss?: boolean
-}
+type Scope = CopyScope & Pick<Ha, 'random' | 'mutex' | 'actions' | 'recovery' | 'slots'>
 
 /**
  * How many long actions `force` cancels in a row. Between the end of one action and the start of the copy, a cycle can begin another, such as
@@ -31,7 +25,7 @@ const CANCELLATIONS_MAX = 3
 
 /** Throws this member's data away and copies it anew, at the operator's request. */
 export async function reinitialize(
-  ha: CopyScope & Pick<Ha, 'random' | 'mutex' | 'actions' | 'recovery' | 'slots'>,
+  ha: Scope,
   request: ReinitializeRequest,
   signal: AbortSignal,
   attempt = 1,
@@ -62,7 +56,7 @@ export async function reinitialize(
 type CopyPlan = { readonly source: Upstream; readonly lastSlots: string | null }
 
 async function planCopy(
-  ha: StoreReader & Pick<Ha, 'copies' | 'random' | 'identity' | 'slots'>,
+  ha: Scope,
   { force, fromLeader, allowSlotLoss = force }: ReinitializeRequest,
   signal: AbortSignal,
 ): Promise<CopyPlan | RequestAnswer> {

@@ -7,7 +7,7 @@ import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/vi
 import { checkPossibility, noGoodCandidates } from '../../cluster/switchover-check.ts'
 import { observedWalEnd, provenWalEnd, walEnd } from '../../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
-import { missingRouters } from '../demotion/gentle-stop.ts'
+import { missingRouters } from '../demotion/waiting-clients.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
 import { askMembers } from '../leadership/gathering/ask-members.ts'
 import { consideredAs, isUnproven, whyCannotTakeOver } from '../leadership/rules/member-rules.ts'

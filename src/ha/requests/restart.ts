@@ -4,10 +4,9 @@
  */
 import { longAction } from '../../cluster/reports/long-action.ts'
 import type { StartOutcome } from '../../ports/postgres.ts'
-import { missingRouters, objectionToStop } from '../demotion/gentle-stop.ts'
 import { stopStallLimitMs } from '../demotion/handover.ts'
 import { type AbsenceScope, awaitSyncStandbyRelease } from '../demotion/shutdown.ts'
-import { whileClientsWait } from '../demotion/waiting-clients.ts'
+import { missingRouters, objectionToStop, whileClientsWait } from '../demotion/waiting-clients.ts'
 import { observeServer } from '../local-server.ts'
 import type { Begun } from '../long-action.ts'
 import type { Memory, RestartConditions, ScheduledRestart } from '../memory.ts'
@@ -25,7 +24,7 @@ export function restartObjections(
   const needsRestart = Object.keys(configuration.pendingRestart).length > 0
   const unmet = unmetConditions(conditions, { role, version: sql.serverVersion, needsRestart })
   if (unmet.length > 0) return { unmet, answer: 'restart conditions are not satisfied' }
-  // With `routing.required`, a primary restarts only if routers are present to hold its clients. `false` means that no gentle stop was asked for.
+  // With `routing.required`, a primary restarts only if routers are present to hold its clients.
   const missing = role === 'primary' ? missingRouters(memory.settings, false, routers.present) : null
   return { unmet: missing ? [missing] : [], answer: missing && `restart is not possible: ${missing}` }
 }

@@ -11,8 +11,7 @@ import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
 import { type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { segmentName } from '../../cluster/wal/wal-segment.ts'
 import type { ArchiveFacts, ArchiveNeed, ClusterTimelines } from '../../ports/archive-watch.ts'
-import { isSyncActive } from '../leadership/facts/facts.ts'
-import { acknowledgedEnd } from '../leadership/facts/lost-bytes.ts'
+import { acknowledgedEnd, isSyncActive } from '../leadership/facts/facts.ts'
 import type { Cycle, Ha } from '../world.ts'
 
 type AgentFacts = Pick<Ha, 'name' | 'memory' | 'identity' | 'postgres'>

@@ -1,20 +1,11 @@
 /**
- * Two sites share no lock. A site that returns from an outage must stay closed, with PostgreSQL down, if its standby cluster (the partner) was
- * promoted meanwhile. This file asks the site's own members and the partner's servers, lets partner-verdict.ts decide, and remembers and reports the
- * verdict.
+ * Two sites share no lock. A site that returns from an outage must stay closed, with PostgreSQL down, if its standby
+ * cluster (the partner) was promoted meanwhile. This file asks the site's own members and the partner's servers, lets
+ * partner-verdict.ts decide, and remembers and reports the verdict.
  *
- * The questions to the partner run in rounds beside the cycle. A round that shows no promotion gives the member a clearance: for a short time it may
- * start and lead without waiting for the next round. The *record* is what the site's last primary had seen of the partner (watch.ts). It excuses
- * trouble that this primary already knew of.
- *
- * These verdicts let the member start and lead:
- * - `open`: its site is in service, which normally means that it has a primary.
- * - `cleared`: its site is not in service, but nothing shows a promotion of the partner.
- * - `still cleared`: its clearance lasts, and the next answers are on their way.
- * - `open for now`: the cluster is paused or has no partner, and a later cycle decides again.
- *
- * These have a `reason`, and keep the member down: `closed` (a promotion is proven), `held` (one is suspected), `asking` and `slow` (answers are
- * missing).
+ * The questions to the partner run in rounds beside the cycle. A round that shows no promotion gives the member a
+ * clearance: for a short time it may start and lead without waiting for the next round. The *record* is what the site's
+ * last primary had seen of the partner (watch.ts). It excuses trouble that this primary already knew of.
  */
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { isKeptOpen, parsePartnerSite, type ServerAddress, serversOf } from '../../cluster/partner-site.ts'

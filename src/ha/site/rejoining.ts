@@ -69,7 +69,7 @@ async function obstacleToNewCopy(c: Scope): Promise<string | null> {
   if (memory.rejoinRefusal && clock.now() < memory.rejoinRefusal.until) return memory.rejoinRefusal.reason
   const objection = whyPartnerCannotBeCopied(await askLeaderHistory(c, source), expectedSystem(c.view))
   if (objection !== null) return objection
-  // `fateOfOldData` is asked only whether it would refuse a copy beside which the old data are kept, as for lack of space.
+  // A copy beside which the old data are kept may be refused, as for lack of space.
   const fate = await fateOfOldData(c, source, { basebackupOnly: true, keepsOldData: true }, c.signal)
   if (fate.kind !== 'refused') return null
   memory.rejoinRefusal = { reason: fate.reason, until: later(clock.now(), REFUSAL_LASTS_MS) }

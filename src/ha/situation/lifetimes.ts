@@ -1,12 +1,8 @@
 /**
- * The agent remembers some things only for as long as a situation lasts. A wait that outlived its situation would count as elapsed the next time, and
- * a permission would count for a lock that it was not given for. So in each cycle, every row of this table whose `lastsWhile` is false runs its
- * `ends`, and the code that leaves a situation need not clear anything.
- *
- * situation.ts defines the facts. The values of `lock` that occur here are `won` (in this cycle), `renewed`, `idle` (the key has this member's name,
- * but no server could lead) and `unknown` (the DCS did not answer). Those of `server` are `busy` (a long action runs), `opening` (it starts as the
- * leader or as a primary), `unkillable` (killed processes hang in I/O), `rejoining` (its site becomes a standby cluster) and `unusable` (the data
- * directory is empty, unreadable or another cluster's). A *term* is one unbroken tenure of the lock.
+ * The agent remembers some things only for as long as a situation lasts. A wait that outlived its situation would count
+ * as elapsed the next time, and a permission would count for a lock that it was not given for. So in each cycle, every
+ * row of this table whose `lastsWhile` is false runs its `ends`, and the code that leaves a situation need not clear
+ * anything. situation.ts defines the facts. A *term* is one unbroken tenure of the lock.
  */
 import { isLocked } from '../../cluster/keys/view.ts'
 import { endCatchUp } from '../admission/catch-up.ts'

@@ -159,11 +159,7 @@ function compareCandidates(a: Candidate, b: Candidate, slots: readonly string[])
 }
 
 /** Leaves out standbys that lag more than `maximum_lag_on_syncnode` behind the best one, or behind the primary if there is only one. */
-function withinLag(
-  c: Pick<Cycle, 'settings'>,
-  seen: Observation,
-  candidates: readonly Candidate[],
-): readonly Candidate[] {
+function withinLag(c: SyncReader, seen: Observation, candidates: readonly Candidate[]): readonly Candidate[] {
   const limit = c.settings.maximumLagOnSyncnode
   if (limit <= 0) return candidates
   const newest = candidates.length > 1 ? maxLsn(...candidates.map(({ lsn }) => lsn)) : walPosition(seen)

@@ -59,11 +59,7 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFa
  * Logs each standby that has become stalled, or has recovered, since the last sample. A stall after at most one sample can only come from
  * `lostVoters`.
  */
-function reportChanges(
-  c: Pick<Cycle, 'clock' | 'journal' | 'log'>,
-  before: ReplicationProgress | null,
-  progress: ReplicationProgress,
-): void {
+function reportChanges(c: SyncScope, before: ReplicationProgress | null, progress: ReplicationProgress): void {
   for (const [member, { condition, waiting, lsn }] of progress.standbys) {
     if (isStalled(condition) === isStalled(conditionOf(before, member))) continue
     if (isStalled(condition) && (waiting?.samples ?? 0) <= 1) {

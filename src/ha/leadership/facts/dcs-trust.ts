@@ -111,12 +111,7 @@ export function trustAfterRead(
   self: string,
 ): DcsTrust {
   const { status, sync } = view
-  const read: Read = {
-    owner: lockOwner(view),
-    lsn: status.lastLsn,
-    status: status.version,
-    sync: sync.version,
-  }
+  const read: Read = { owner: lockOwner(view), lsn: status.lastLsn, status: status.version, sync: sync.version }
   // A working primary vouches for this read, whose values then replace the remembered ones. Without one, the highest values are kept.
   const onlyThisRead = { syncVersion: sync.version, timeline: status.timeline ?? 0, answeredTimeline: 0 }
   const highestSeen = {

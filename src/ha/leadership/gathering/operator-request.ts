@@ -12,15 +12,11 @@ const NO_REQUEST = { leader: null, candidate: null, scheduledAt: null }
  * The request that is due, or `null`. One that is scheduled for later does not affect an election before that time. A scheduled request is never due
  * in a pause, or if its time cannot be parsed.
  */
-export function requestInForce({
-  view,
-  settings,
-  clock,
-}: Pick<Cycle, 'view' | 'settings' | 'clock'>): FailoverRequest | null {
-  const request = pendingRequest(view.failover)
+export function requestInForce(c: Pick<Cycle, 'view' | 'settings' | 'clock'>): FailoverRequest | null {
+  const request = pendingRequest(c.view.failover)
   if (!request || request.scheduledAt === null) return request
-  const plannedMs = settings.paused ? null : plannedTime(request.scheduledAt)
-  return plannedMs !== null && plannedMs <= clock.wallMs() ? request : null
+  const plannedMs = c.settings.paused ? null : plannedTime(request.scheduledAt)
+  return plannedMs !== null && plannedMs <= c.clock.wallMs() ? request : null
 }
 
 /**

@@ -75,8 +75,7 @@ export function voterFacts({
   const { trust } = store
   // An old primary without the lock that this standby has recently seen running.
   const runningPrimary = seenPrimary({ memory, settings, clock })
-  // Until this standby has probed the old primary in an election (`freeLock.since` is `null`), it reports what fast failover has found: an old
-  // primary that still answered after its lease guard should have suspended it.
+  // Until this standby has probed the old primary in an election, it reports what fast failover has found.
   const unfenced = memory.freeLock.since === null ? fastFailover?.unfencedLeader()?.primary.name : undefined
   // This agent has heard of a timeline that the DCS does not know, which tells the candidates that the DCS may have been restored.
   const knowsNewerTimeline = !trust.isConfirmed && trust.timeline > (store.view?.status.timeline ?? 1)

@@ -3,12 +3,9 @@
  * it. Only the server itself can say whether it still runs. So before an election this file chooses the servers to
  * suspect and gathers the evidence, which rules/unattended-verdict.ts judges.
  *
- * A suspect's `sign` says why it is suspected: it led during a pause (`left-in-pause`), its agent has no lease guard
- * (`no-lease-guard`), it was the last leader and its guard may not have stopped it yet (`lease-may-run`), or it sends
- * WAL to this standby (`sends-wal`). Its `isPrimary` says that it has already shown itself as a running primary.
- *
- * In fast failover the voters end the old primary's peer lease, which makes it the *revoked* leader, and then probe its server beside the election
- * (fast-failover/fence-check.ts). It is *unfenced* if that probe is answered although the lease guard should have suspended the server.
+ * In fast failover the voters end the old primary's peer lease, which makes it the *revoked* leader, and then probe its
+ * server beside the election (fast-failover/fence-check.ts). It is *unfenced* if that probe is answered although the
+ * lease guard should have suspended the server.
  */
 import { withDistance } from '../../../cluster/distance.ts'
 import { pendingRequest } from '../../../cluster/keys/failover-request.ts'

@@ -2,8 +2,7 @@
 // manual failover or a switchover waives some of them.
 
 import type { OwnFacts, RaceFacts } from '../facts/facts.ts'
-import { bestCopy, betterCopyStarts } from './best-copy.ts'
-import { catchUpFirst } from './catch-up.ts'
+import { bestCopy, betterCopyStarts, catchUpFirst } from './best-copy.ts'
 import { fitMembersGoFirst, silentCopyGoesFirst, slotsGoFirst } from './head-start.ts'
 import { outdatedDcs, outdatedRequest, unconfirmedSyncKey } from './outdated-dcs.ts'
 import {

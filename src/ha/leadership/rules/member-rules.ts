@@ -7,8 +7,13 @@ import { isNofailover } from '../../../cluster/keys/tags.ts'
 import type { Lsn } from '../../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../../cluster/wal/timeline.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
-import type { ClusterFacts, Reachable, WalPosition } from '../facts/facts.ts'
-import { acknowledgedEnd, lostBytesIfPromoted } from '../facts/lost-bytes.ts'
+import {
+  acknowledgedEnd,
+  type ClusterFacts,
+  lostBytesIfPromoted,
+  type Reachable,
+  type WalPosition,
+} from '../facts/facts.ts'
 import type { Considered } from './rule.ts'
 import { bytesShortOfShutdown } from './shutdown-wal.ts'
 

@@ -5,8 +5,7 @@
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import { waitLimitMs } from '../../../cluster/reports/waits.ts'
 import type { Instant } from '../../../cluster/time.ts'
-import { formerLeader, isSyncActive, type OwnFacts, type RaceFacts } from '../facts/facts.ts'
-import { lostBytesIfPromoted } from '../facts/lost-bytes.ts'
+import { formerLeader, isSyncActive, lostBytesIfPromoted, type OwnFacts, type RaceFacts } from '../facts/facts.ts'
 import type { RaceRule } from './race-rules.ts'
 import { info, waitAtMost, withPolling } from './rule.ts'
 

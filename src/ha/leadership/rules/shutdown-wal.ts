@@ -4,8 +4,7 @@
 import { clusterTimeline } from '../../../cluster/keys/history.ts'
 import { printLsn } from '../../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../../cluster/wal/timeline.ts'
-import { type ClusterFacts, isSyncActive, type RaceFacts, type WalPosition } from '../facts/facts.ts'
-import { bytesShortOf } from '../facts/lost-bytes.ts'
+import { bytesShortOf, type ClusterFacts, isSyncActive, type RaceFacts, type WalPosition } from '../facts/facts.ts'
 import { type Rule, waitWithoutEnd, warning } from './rule.ts'
 
 /**

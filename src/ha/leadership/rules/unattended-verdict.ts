@@ -62,7 +62,6 @@ export function judgeUnattended(evidence: Evidence): {
       isSlow: role === 'unknown' && (isPrimary || evidence.isReceiving),
       silentMs: elapsedMs(heardAt, now),
       suspectedMs: elapsedMs(since, now),
-      // `leaseUntil` is the latest end of the suspect's lease. It is set only if the DCS has ended that member's session early.
       hasLeaseLeft: leaseUntil !== undefined && now < leaseUntil,
     },
     suspect: mayWrite(role) ? { ...suspect, isPrimary, hasSentWal: hasSentWal(evidence), heardAt } : null,

@@ -23,9 +23,8 @@ import type { Timeline } from '../../../cluster/wal/timeline.ts'
 import { walEnd } from '../../../cluster/wal/wal-end.ts'
 import type { ElectionProspect } from '../../../ports/insight.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
-import type { ClusterFacts, Reachable } from '../facts/facts.ts'
+import { bytesShortOf, type ClusterFacts, type Reachable } from '../facts/facts.ts'
 import { successorCandidates } from '../facts/known-members.ts'
-import { bytesShortOf } from '../facts/lost-bytes.ts'
 import {
   consideredAs,
   dataObjection,
