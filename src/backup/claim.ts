@@ -65,13 +65,12 @@ export async function readClaimant(dataDir: string, parameters: JsonObject): Pro
   const mark = await readCopyMark(dataDir)
   if (!mark) return null
   const command = parameters['archive_command']
-  // `guard` is the path of the script that guards `archive_command`, if the command goes through one.
-  const guard = typeof command === 'string' ? ARCHIVE_GUARD.exec(command)?.[1] : undefined
+  const guardScript = typeof command === 'string' ? ARCHIVE_GUARD.exec(command)?.[1] : undefined
   return {
     mark,
     ...(await readLineage(dataDir)),
-    ...(guard === undefined ? {} : await readEndedWriter(guard)),
-    isGuarded: guard !== undefined,
+    ...(guardScript === undefined ? {} : await readEndedWriter(guardScript)),
+    isGuarded: guardScript !== undefined,
     archiveTimeoutMs: 1000 * (parseInteger(parameters['archive_timeout'], 's') ?? 0),
   }
 }

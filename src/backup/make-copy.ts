@@ -12,8 +12,8 @@ import { type CopyServer, makeFolder, queryCopy, removeTree, stopCopy, whyNotEno
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
 import { killPrefetch } from '../pg-tools/prefetch.ts'
 import type { Clock } from '../ports/clock.ts'
-import { pointText } from './core/recovery-point.ts'
 import type { Backup } from './core/repository.ts'
+import { pointText } from './core/restorable.ts'
 import { recoverWithProgress, restoreWithProgress } from './restore-progress.ts'
 import type { BackupTool, RecoveryEnd, RestoreRequest } from './tools/port.ts'
 

@@ -5,7 +5,11 @@
 import { existsSync } from 'node:fs'
 import { copyFile, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import * as v from 'valibot'
+import { parseJson } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import { withInServiceTime } from '../cluster/wal/pitr-reason.ts'
+import { historyFileName, type Timeline } from '../cluster/wal/timeline.ts'
 import { syncDirectory } from '../files/sync.ts'
 import { writeFile } from '../files/write.ts'
 import { removeTree, signalCopy } from '../pg-tools/copy.ts'
@@ -127,4 +131,58 @@ export async function swapBack(dataDir: string): Promise<boolean> {
   await rename(beforeRestoreDir(dataDir), dataDir)
   await syncDirectory(dirname(dataDir))
   return true
+}
+
+/**
+ * This file lies beside the data directory while `matriarchctl restore` runs. If the command is interrupted, the file tells the next run that the
+ * leftover directories and the cluster's pause come from a restore.
+ */
+type RestoreMarker = s.Output<typeof RestoreMarker>
+const RestoreMarker = s.lazy(() =>
+  s.object({
+    pid: v.pipe(s.number, v.gtValue(0)),
+    /** The options that say what is restored. */
+    target: s.text,
+    /** The restore itself has paused the cluster. */
+    hasPaused: s.flag,
+    /** The restore has already resumed the cluster, so a pause that the next run finds is the DBA's. */
+    hasResumed: v.fallback(v.optional(s.boolean), false),
+  }),
+)
+
+export function restoreMarkerFile(dataDir: string): string {
+  return `${dataDir}.restoring`
+}
+
+export async function readRestoreMarker(dataDir: string): Promise<RestoreMarker | null> {
+  return s.read(RestoreMarker, parseJson(await readFile(restoreMarkerFile(dataDir), 'utf8').catch(() => '')))
+}
+
+export function writeRestoreMarker(dataDir: string, note: Omit<RestoreMarker, 'pid'>): Promise<void> {
+  return writeFile(restoreMarkerFile(dataDir), JSON.stringify({ ...note, pid: process.pid }), { flush: true })
+}
+
+export function removeRestoreMarker(dataDir: string): Promise<void> {
+  return rm(restoreMarkerFile(dataDir), { force: true })
+}
+
+/** Whether the restore that wrote this file still runs, in another process. */
+export function isRunning({ pid }: RestoreMarker): boolean {
+  try {
+    return pid !== process.pid && process.kill(pid, 0)
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Copies the history file of the backup's timeline into the restored data, from the data directory that they will replace. If the repository was set
+ * up while the cluster was on timeline N, it may lack N's history file: the leader archives that file afterwards only with pgBackRest, and only since
+ * Matriarch 5.3. Without it, the history of the timeline that the restore begins would omit N's ancestors, and pg_rewind could rewind neither a
+ * replica nor a standby cluster to the restored server. If the archive has the file, PostgreSQL prefers that one.
+ */
+export async function carryHistory(timeline: Timeline, fromDataDir: string, toDataDir: string): Promise<void> {
+  const fileIn = (dataDir: string): string => join(dataDir, 'pg_wal', historyFileName(timeline))
+  const [from, to] = [fileIn(fromDataDir), fileIn(toDataDir)]
+  if (existsSync(from) && !existsSync(to)) await copyFile(from, to)
 }

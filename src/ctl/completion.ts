@@ -1,4 +1,4 @@
-import type { Option } from './cli/options.ts'
+import type { Option } from './cli/command.ts'
 
 // Generates the shell completion scripts of `matriarchctl` for bash, zsh and fish from the declarations of its commands.
 

@@ -11,7 +11,7 @@ import { callMember, documentOf } from './members/calls.ts'
 import { nameList } from './members/selection.ts'
 import { sleep } from './poll.ts'
 import type { Session } from './session.ts'
-import { ProgressDisplay } from './term/progress-display.ts'
+import { ProgressDisplay } from './term/progress.ts'
 
 /** Work that goes on in members after they accepted a request. */
 export interface MemberWait {

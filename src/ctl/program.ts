@@ -1,18 +1,20 @@
 /* The entry of `matriarchctl`: parses the command line, loads the configuration, runs the command, and turns errors into exit codes. */
+
+import { localTimestamp } from '../cluster/text/timestamp.ts'
 import { parseBool } from '../cluster/text/values.ts'
 import type { ConfigFiles } from '../config/files.ts'
 import type { Log } from '../ports/log.ts'
 import { withRouterFile } from './application-host/configuration.ts'
 import { relayedStores } from './application-host/relayed-store.ts'
 import type { Given } from './cli/command.ts'
+import { flag, text } from './cli/command.ts'
 import { commandHelp, programHelp, usageLine } from './cli/help.ts'
-import { flag, text } from './cli/options.ts'
 import { parseOptions, readArguments } from './cli/parse.ts'
 import { COMMANDS } from './commands.ts'
 import { type CtlConfiguration, loadConfiguration } from './configuration/configuration.ts'
-import { ctlLog, logLevel } from './configuration/ctl-log.ts'
-import { Aborted, SetupError, shownError, UsageError } from './errors.ts'
+import { Aborted, messageOf, SetupError, shownError, UsageError } from './errors.ts'
 import type { MemberApi, RaftGroup, Session, Stores } from './session.ts'
+import { printSeconds } from './term/time-text.ts'
 
 /** The tool's environment: the parts of a session that do not depend on the configuration. */
 export interface CtlEnvironment
@@ -181,4 +183,30 @@ function reportError(world: CtlEnvironment, errorContext: ErrorContext, error: u
       terminal.writeError(`The configuration was read from ${errorContext.foundFile}.\n`)
   }
   return 1
+}
+
+const LEVELS = { DEBUG: 10, INFO: 20, WARNING: 30, WARN: 30, ERROR: 40, CRITICAL: 50, FATAL: 50, NOTSET: 0 } as const
+
+/** Returns the log level from the first of these variables that is set. The default is WARNING (spec ctl.md 1.4). */
+function logLevel(env: Readonly<Record<string, string | undefined>>): number {
+  const name = env['PATRONI_LOG_LEVEL'] || env['PATRONI_LOGLEVEL'] || env['LOGLEVEL'] || 'WARNING'
+  const known: Readonly<Record<string, number>> = LEVELS
+  return known[name.toUpperCase()] ?? (/^\d+$/.test(name) ? Number(name) : LEVELS.WARNING)
+}
+
+/** Lines on standard error: `2030-05-01 10:14:36,139 - WARNING - message`. */
+function ctlLog(level: number, wallMs: () => number, writeError: (text: string) => void): Log {
+  const line = (name: keyof typeof LEVELS, text: string): void => {
+    if (LEVELS[name] < level) return
+    const now = wallMs()
+    const millis = Math.floor(localTimestamp(now).microsecond / 1000)
+    writeError(`${printSeconds(now)},${String(millis).padStart(3, '0')} - ${name} - ${text}\n`)
+  }
+  return {
+    debug: (text) => line('DEBUG', text),
+    info: (text) => line('INFO', text),
+    warning: (text) => line('WARNING', text),
+    error: (text, cause) => line('ERROR', cause === undefined ? text : `${text}: ${messageOf(cause)}`),
+    critical: (text) => line('CRITICAL', text),
+  }
 }

@@ -8,14 +8,13 @@ import type { Member } from '../cluster/keys/member.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import * as s from '../cluster/text/schema.ts'
 import type { Store } from '../dcs/tree/store.ts'
+import type { LocalService } from '../http/local-server.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import type { AskOutcome } from '../raft/client/client.ts'
 import type { HostRequest } from '../raft/node/requests.ts'
 import type { UnreadSecret } from './configuration/unread-secrets.ts'
 import type { SqlClient } from './sql/client.ts'
-import type { Terminal } from './term/terminal.ts'
-import type { Tools } from './term/tools.ts'
 
 /** Everything that a command may use. A `Session` is one run of `matriarchctl`, not a database session. */
 export interface Session {
@@ -193,4 +192,67 @@ export interface RaftGroup {
   change(action: 'add' | 'remove' | 'transfer', address: string, budget: Budget): Promise<RaftAnswer>
   /** Asks one member, with or without a majority. */
   ask(address: string, request: HostRequest, budget: Budget): Promise<AskOutcome>
+}
+
+/** The tool's input from and output to the user. Standard input need not be a terminal. */
+export interface Terminal {
+  /** Standard output is a terminal. */
+  readonly isInteractive: boolean
+  /** Standard error is a terminal: progress may be shown there. */
+  readonly showsProgress: boolean
+  /** The current width of standard output, if it is a terminal. */
+  readonly width?: number | undefined
+  /** Writes text. On a terminal, control characters are replaced by visible ones. */
+  write(text: string): void
+  writeError(text: string): void
+  /** Clears the screen of standard output, or the current line of standard error. */
+  clear(what: 'screen' | 'line'): void
+  /** Prints `question` and reads one line; `null` at the end of input. */
+  readLine(question: string): Promise<string | null>
+  /** As `readLine`, without showing what is typed. */
+  readSecret(question: string): Promise<string | null>
+  /** Reads the rest of standard input. */
+  readAll(maxBytes?: number): Promise<string>
+}
+
+/** Files and programs on the user's machine. */
+export interface Tools {
+  /** @throws {CtlError} where the file cannot be read, or is larger than `maxBytes`, by default 2 MiB */
+  readFile(path: string, maxBytes?: number): Promise<string>
+  /** @throws {CtlError} where the file cannot be written */
+  writeFile(path: string, text: string): Promise<void>
+  /** The value of an environment variable; an empty one counts as unset. */
+  env(name: string): string | null
+  /** Returns the path of a program that is in PATH, or `name` itself if it is the path of one. */
+  which(name: string): string | null
+  /** Keeps `text` in a private file while `use` works with it; removes it in the end, and when the tool is interrupted. */
+  withTemporaryFile<T>(
+    name: { readonly prefix: string; readonly suffix: string },
+    text: string,
+    use: (file: TemporaryFile) => Promise<T>,
+  ): Promise<T>
+  /** Runs a shell command line on the terminal, with one more argument. @returns its exit code */
+  runWithTerminal(commandLine: string, argument: string): Promise<number>
+  /**
+   * Runs a shell command line without input, with its output on standard error. Ctrl-C does not reach it, but aborting `signal` ends it.
+   * @returns its exit code, which is 128 plus the number of a signal that ended it
+   */
+  runCommand(commandLine: string, variables: Readonly<Record<string, string>>, signal: AbortSignal): Promise<number>
+  /**
+   * Runs work that has to clean up after itself. Meanwhile Ctrl-C, SIGTERM, SIGHUP and a closed output do not end the tool, but only abort
+   * `interrupted`. A second Ctrl-C ends the tool.
+   */
+  withoutExit<T>(work: (interrupted: AbortSignal) => Promise<T>): Promise<T>
+  /**
+   * Serves the dashboard page and its requests to browsers on this machine, until the signal aborts.
+   * @throws {CtlError} when the port cannot be used
+   */
+  serve(service: LocalService, signal: AbortSignal): Promise<void>
+  /** Shows text through a pager. */
+  page(program: string, args: readonly string[], text: string): Promise<void>
+}
+
+export interface TemporaryFile {
+  readonly path: string
+  read(): string
 }

@@ -92,7 +92,7 @@ export class KnownValues {
     const document = /^\s*[[{]/.test(value) ? parseJson(value) : undefined
     if (typeof document === 'object') for (const leaf of textsIn(document)) this.addPossibleSecret(leaf)
     for (const line of value.split('\n').map((one) => one.trim())) {
-      // `field` is the value of a line such as `key = "value"` or `"key": "value",`, without its quotes.
+      // The line may be `key = "value"` or `"key": "value",`.
       const field = line.replace(/^[^=:]*[=:]\s*/, '').replace(/^["']|["']?,?$/g, '')
       const password = /:\/\/[^\s:/@]*:([^\s/]+)@/.exec(line)?.[1] ?? ''
       for (const part of [line, field, password])

@@ -10,7 +10,7 @@ import { readArguments as readAgentArguments } from '../../src/agent/arguments.t
 import { readInitOptions } from '../../src/agent/init/options.ts'
 import { readObserveOptions } from '../../src/agent/observe.ts'
 import { TASKS } from '../../src/cluster/background-tasks.ts'
-import { flag, text } from '../../src/ctl/cli/options.ts'
+import { flag, text } from '../../src/ctl/cli/command.ts'
 import { parseOptions, readArguments } from '../../src/ctl/cli/parse.ts'
 import { COMMANDS } from '../../src/ctl/commands.ts'
 import { anchorsOf } from './anchors.ts'

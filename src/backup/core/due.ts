@@ -70,7 +70,6 @@ export const OTHER_HOST_GRACE_MS = 12 * 3_600_000
  */
 export function isLeftToStandby(plan: BackupPlan, repository: Repository, nowMs: number): boolean {
   const { backups } = repository
-  // `isExternal`: a job outside the cluster makes the scheduled backups.
   if (!plan.isFromStandby || plan.isExternal || dueReplacement(backups, null) !== null) return false
   const isDue = (atMs: number): boolean => dueBackup(plan, repository, atMs).kind === 'backup'
   // A backup that was already due `OTHER_HOST_GRACE_MS` ago is overdue.
@@ -84,7 +83,7 @@ export function isLeftToStandby(plan: BackupPlan, repository: Repository, nowMs:
 function dueReplacement(all: readonly Backup[], wal: WalVerdict | null): Extract<Due, { kind: 'backup' }> | null {
   const backups = all.filter(({ isInOtherRepository }) => !isInOtherRepository)
   const newest = backups.at(-1)
-  // `hasErrors`: the tool has found checksum errors in the database, which a new backup would have too.
+  // A new backup would have the same checksum errors.
   if (!newest || newest.hasErrors) return null
   // A backup is sound if it has failed no restore test, and builds on no backup that has. After a gap in the archive, its own WAL must be there too.
   const sound = new Set(soundBackups(backups))

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
-import { backupForPoint, positionPoint, type RecoveryPoint, timelineAbandonedBefore } from './recovery-point.ts'
 import type { Backup } from './repository.ts'
+import { backupForPoint, positionPoint, type RecoveryPoint, timelineAbandonedBefore } from './restorable.ts'
 
 const at = (text: string): RecoveryPoint => positionPoint(text) ?? assert.fail(text)
 const backup = (label: string, stop: number, problem: string | null = null): Backup =>

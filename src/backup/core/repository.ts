@@ -4,7 +4,7 @@
  * pgBackRest can keep one stanza in several repositories (repo1, repo2 and so on). The type `Repository` is not one of those: it is the merged view
  * of one database's backups in all of them. The backups of WAL-G are described by the same type (wal-g-repository.ts).
  */
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject, parseJson, sectionOf } from '../../cluster/text/json.ts'
 import { inOneLine, textForm } from '../../cluster/text/values.ts'
 import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
 import { parseTimeline, type Timeline } from '../../cluster/wal/timeline.ts'
@@ -142,7 +142,7 @@ interface PgBackRestRepo {
 
 function readRepo(stanza: JsonObject, repository: JsonObject, major: string | undefined): PgBackRestRepo {
   const key = Number(repository['key'] ?? 1)
-  const status = isObject(repository['status']) ? repository['status'] : {}
+  const status = sectionOf(repository, 'status')
   const databases = objects(stanza['db']).filter((one) => isInRepo(key, one))
   const database = databases.findLast(({ version }) => version === major) ?? databases.at(-1)
   // After the rollback of an upgrade, pgBackRest lists the old system identifier twice, under two database numbers. If a major version was asked for,
@@ -201,15 +201,12 @@ function objects(value: Json | undefined): readonly JsonObject[] {
 }
 
 function parseBackup(document: JsonObject): Backup | null {
-  const part = (name: string): JsonObject => {
-    const value = document[name]
-    return isObject(value) ? value : {}
-  }
+  const part = (name: string): JsonObject => sectionOf(document, name)
   const { start, stop } = part('timestamp')
   const { label, type } = document
   if (typeof label !== 'string' || typeof start !== 'number' || typeof stop !== 'number') return null
   const info = part('info')
-  const stored = isObject(info['repository']) ? info['repository'] : {}
+  const stored = sectionOf(info, 'repository')
   return {
     label,
     type: type === 'full' ? 'full' : 'incremental',

@@ -188,3 +188,8 @@ export function readConfigText(text: string): { readonly storage: Storage; reado
   const storage = parseStorage(parseJson(line))
   return typeof storage === 'string' ? null : { storage, dataDir: /^pg1-path=(.*)$/m.exec(text)?.[1] ?? '' }
 }
+
+/** How many processes restore a backup, unless the user has chosen. They also wait for the repository, so a small host gets more than it has cores. */
+export function restoreProcesses(cores: number): number {
+  return Math.min(Math.max(cores, 4), 16)
+}

@@ -82,7 +82,7 @@ export function judgeRepositoryClaim(facts: ClaimFacts): WriterVerdict {
   if (hasOwner || !isOnlyOwnWal) return judgeTakeOver(facts)
   // After a major upgrade WAL-G's prefix is new and empty. If this cluster was refused before the upgrade, that prefix is the one which its source
   // will use after its own upgrade.
-  // `upgradedRefusedMs` is the time of such an upgrade, and only a later `backup.take_over` lifts this refusal.
+  // Only a later `backup.take_over` lifts this refusal.
   const isSourcesFuturePrefix = facts.isPathPerVersion && (mark.upgradedRefusedMs ?? 0) > (facts.takeOverMs ?? 0)
   return isSourcesFuturePrefix
     ? refused(

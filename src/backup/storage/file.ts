@@ -8,8 +8,7 @@ import { dirname, join } from 'node:path'
 import { putFile } from '../../files/put-file.ts'
 import { readTextIfExists } from '../../files/read.ts'
 import { archivePushOptions } from '../core/archive-push.ts'
-import { restoreProcesses } from '../core/processes.ts'
-import { configText, type HostSettings, readConfigText, type Storage } from '../core/storage.ts'
+import { configText, type HostSettings, readConfigText, restoreProcesses, type Storage } from '../core/storage.ts'
 
 export type MemberSettings = Pick<HostSettings, 'stanza' | 'dataDir' | 'retention'> & {
   readonly processes?: number | undefined

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
+import type { Amount } from '../../cluster/reports/work-progress.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import { type Timeline, timelineHex, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
@@ -10,11 +11,10 @@ import { prefetchOptions } from '../../pg-tools/prefetch.ts'
 import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
 import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
-import { restoreProcesses } from '../core/processes.ts'
 import { parseRepository, printTest, type Repository, TEST_ANNOTATION } from '../core/repository.ts'
+import { restoreProcesses } from '../core/storage.ts'
 import { reflinkUnchangedFiles } from '../reflink.ts'
 import { pgBackRestFiles } from './archive-files.ts'
-import { backupLogReader } from './pgbackrest-progress.ts'
 import {
   type BackupSource,
   type BackupTool,
@@ -260,4 +260,22 @@ function recoveryOptions(until: RecoveryEnd): readonly string[] {
   if (until.kind === 'name') return ['--type=name', `--target=${until.name}`, '--target-action=promote']
   const type = until.kind === 'moment' ? ['--type=time', `--target=${recoveryTime(until.atMs)}`] : ['--type=immediate']
   return [...type, '--target-action=promote']
+}
+
+/** Matches a line such as `P01 DETAIL: backup file /data/base/5/1255 (bundle 1/0, 760KB, 3.41%) checksum …`. */
+const FILE_LINE = /DETAIL: .*[ (](\d+(?:\.\d+)?)(B|KB|MB|GB|TB), (\d+(?:\.\d+)?)%\)/
+const UNITS = ['B', 'KB', 'MB', 'GB', 'TB']
+/** The percentage is printed with two decimals, so below this value it is too coarse to compute a total. */
+const PERCENT_MIN = 0.2
+
+/** Sums up the files in the log of a backup at level `detail`. */
+export function backupLogReader(onAmount: (amount: Amount) => void): (line: string) => void {
+  let bytes = 0
+  return (line) => {
+    const [, size, unit = '', percent] = FILE_LINE.exec(line) ?? []
+    if (size === undefined) return
+    bytes += Math.round(Number(size) * 1024 ** UNITS.indexOf(unit))
+    const totalBytes = Number(percent) < PERCENT_MIN ? null : Math.round((bytes * 100) / Number(percent))
+    onAmount({ doneBytes: bytes, totalBytes })
+  }
 }

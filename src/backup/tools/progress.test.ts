@@ -6,8 +6,7 @@ import { test } from 'node:test'
 import type { Amount } from '../../cluster/reports/work-progress.ts'
 import { systemClock } from '../../system/clock.ts'
 import { restoreWithProgress } from '../restore-progress.ts'
-import { pgBackRest } from './pgbackrest.ts'
-import { backupLogReader } from './pgbackrest-progress.ts'
+import { backupLogReader, pgBackRest } from './pgbackrest.ts'
 import { WalG } from './wal-g.ts'
 
 const SOURCE = { dataDir: '/data', port: '5432', socketDir: null, user: 'postgres', password: null }

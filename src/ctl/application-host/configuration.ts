@@ -6,8 +6,12 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { realFiles } from '../../config/files.ts'
 import { withSecrets } from '../../config/secret-files.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { type ConfigurationRequest, type CtlConfiguration, loadConfiguration } from '../configuration/configuration.ts'
-import { isReadable } from '../configuration/configuration-file.ts'
+import {
+  type ConfigurationRequest,
+  type CtlConfiguration,
+  isReadable,
+  loadConfiguration,
+} from '../configuration/configuration.ts'
 import { CtlError } from '../errors.ts'
 import type { MemberApi, Session } from '../session.ts'
 import { readViewFromMembers } from './relayed-store.ts'

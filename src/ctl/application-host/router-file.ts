@@ -6,6 +6,7 @@ import { namesText } from '../../cluster/text/quantities.ts'
 import { Section } from '../../config/sections/section.ts'
 import type { RestAccess } from '../configuration/configuration.ts'
 import { CtlError } from '../errors.ts'
+import type { Session } from '../session.ts'
 
 export interface Site {
   readonly scope: string
@@ -67,4 +68,17 @@ export function routedCluster(file: string, document: JsonObject, name: string |
     },
     serverCa: route.section('sessions').text('server_ca') ?? route.section('pgbouncer').text('server_ca'),
   }
+}
+
+/** The output of a command has to say what this file does not let it see. */
+const UNSEEN = "With the router's file, the DCS and any silent member are seen only through the agents that answer."
+
+/** What the output of a command lacks on an application's host, as lines of text. It is empty on a member. */
+export function noDcsAccessNotice({ config }: Pick<Session, 'config'>): string {
+  return config.router ? `${UNSEEN}\nRun doctor, and every command that changes something, on a member.\n` : ''
+}
+
+/** The same as a field of a JSON document. */
+export function noDcsAccessField({ config }: Pick<Session, 'config'>): { readonly unseen?: string } {
+  return config.router ? { unseen: UNSEEN } : {}
 }

@@ -10,7 +10,7 @@ import { lastRestorableMs, type Span, spansTo } from '../../backup/core/window.t
 import { type BackupTool, REPOSITORY_QUERY_LIMIT_MS } from '../../backup/tools/port.ts'
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
-import { flag } from '../cli/options.ts'
+import { flag } from '../cli/command.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'

@@ -4,14 +4,16 @@
  */
 
 import { join } from 'node:path'
+import { type Backup, backupBefore, type Repository } from '../../backup/core/repository.ts'
 import {
+  backupFor,
   backupForPoint,
+  databaseFor,
+  parseMoment,
   pointText,
   type RecoveryPoint,
   timelineAbandonedBefore,
-} from '../../backup/core/recovery-point.ts'
-import { type Backup, backupBefore, type Repository } from '../../backup/core/repository.ts'
-import { backupFor, databaseFor, parseMoment } from '../../backup/core/restorable.ts'
+} from '../../backup/core/restorable.ts'
 import { backupsLeadingTo, knownTimelines, type TimelineFacts, timelineAt } from '../../backup/core/timelines.ts'
 import { followedTimeline, makeCopy, NOT_AS_ROOT } from '../../backup/make-copy.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
@@ -28,16 +30,15 @@ import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import { type Timeline, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import { skipTimelines } from '../../postgres/lifecycle/passed-timelines.ts'
-import { integer } from '../cli/options.ts'
+import { integer } from '../cli/command.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { callMember, hasStatus, textOf } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
 import type { Session } from '../session.ts'
-import { withProgress } from '../term/progress.ts'
-import { ProgressDisplay } from '../term/progress-display.ts'
+import { ProgressDisplay, withProgress } from '../term/progress.ts'
+import { type GivenPoint, readPoint } from './options.ts'
 import { checkRecoveryWindow } from './restore-window.ts'
-import { type GivenPoint, readPoint } from './target-options.ts'
 
 /** The backup and the recovery target of a restore. They are chosen before anything is written. */
 export interface RestorePlan {

@@ -1,9 +1,7 @@
 // Formats the usage line and the `--help` pages of `matriarchctl`.
 
-import { wrap } from '../status/wrap.ts'
-import type { Arguments, Options } from './command.ts'
-import type { Option } from './options.ts'
-import { TASKS } from './tasks.ts'
+import { wrap } from '../../terminal/width.ts'
+import type { Arguments, Option, Options } from './command.ts'
 
 const WIDTH = 80
 const HELP_OPTION: Option<unknown> = {
@@ -75,4 +73,16 @@ function columns(
 
 function wrapped(text: string, indent: number): string {
   return wrap(text.replace(/\s+/g, ' '), WIDTH - indent, ' '.repeat(indent)).join('\n')
+}
+
+/** The commands by task, in the order of `--help`. What a DBA needs when paged comes first. */
+const TASKS: Readonly<Record<string, readonly string[]>> = {
+  'Find out what is wrong': ['status', 'why', 'doctor', 'list', 'topology', 'history', 'dashboard', 'report'],
+  'Move the primary': ['switchover', 'failover', 'drill'],
+  Maintain: ['restart', 'reload', 'pause', 'resume', 'flush', 'reinit', 'upgrade'],
+  Configure: ['show-config', 'edit-config', 'provision', 'certificates', 'router-login'],
+  'Back up and recover': ['backups', 'restore', 'dropped-tables', 'clone', 'dump-missing', 'recover'],
+  'Add or remove hosts and clusters': ['member', 'raft', 'bootstrap', 'migrate', 'remove'],
+  'Run two sites': ['admit-site', 'swap-clusters', 'promote-cluster', 'demote-cluster'],
+  'Connect and script': ['dsn', 'query', 'version', 'completion'],
 }

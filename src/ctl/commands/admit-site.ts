@@ -1,9 +1,7 @@
 import { parseHost } from '../../system/host-files.ts'
-import { defineCommand } from '../cli/command.ts'
-import { flag, variadic } from '../cli/options.ts'
-import { clusterName, readGroup, requireConfig } from '../dcs/reading.ts'
+import { defineCommand, flag, variadic } from '../cli/command.ts'
+import { clusterName, readGroup, requireConfig, storeConfig } from '../dcs/reading.ts'
 import { isSameValue } from '../edit-config/config-edit.ts'
-import { storeConfig } from '../edit-config/store-config.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { planAdmission } from '../hosts/admission-plan.ts'
 

@@ -1,6 +1,5 @@
 import { isNofailover } from '../../cluster/keys/tags.ts'
-import { defineCommand } from '../cli/command.ts'
-import { FORCE_OPTION, GROUP_OPTION, optional } from '../cli/options.ts'
+import { defineCommand, FORCE_OPTION, GROUP_OPTION, optional } from '../cli/command.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import { callMember, hasStatus, reportFailure } from '../members/calls.ts'

@@ -7,6 +7,15 @@ import { quoteIdentifier } from '../../cluster/text/sql.ts'
 import { appendFile } from '../../files/write.ts'
 import { type CopyServer, queryCopy } from '../../pg-tools/copy.ts'
 import { markAsCopy } from '../../pg-tools/copy-mark.ts'
+import {
+  checkToolOptions,
+  POINT_OPTIONS,
+  REPOSITORY_OPTION,
+  readStorage,
+  STORAGE_OPTIONS,
+  storageOfHost,
+  withStorage,
+} from '../backups/options.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
   planRestore,
@@ -17,17 +26,7 @@ import {
   TIMELINE_OPTION,
   untilText,
 } from '../backups/restoring.ts'
-import {
-  checkToolOptions,
-  REPOSITORY_OPTION,
-  readStorage,
-  STORAGE_OPTIONS,
-  storageOfHost,
-  withStorage,
-} from '../backups/storage-options.ts'
-import { POINT_OPTIONS } from '../backups/target-options.ts'
-import { defineCommand } from '../cli/command.ts'
-import { choice, integer, optional, text, texts, withDefault } from '../cli/options.ts'
+import { choice, defineCommand, integer, optional, text, texts, withDefault } from '../cli/command.ts'
 import { requireSecrets } from '../configuration/unread-secrets.ts'
 import { clusterName, readOwnGroup } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'

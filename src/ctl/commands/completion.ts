@@ -1,5 +1,4 @@
-import { type Command, type CommandEntry, defineCommand } from '../cli/command.ts'
-import { choice, text, word } from '../cli/options.ts'
+import { type Command, type CommandEntry, choice, defineCommand, text, word } from '../cli/command.ts'
 import { type CompletedCommand, completionScript } from '../completion.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { allTargets } from '../dcs/snapshot.ts'

@@ -1,7 +1,5 @@
-import { defineCommand } from '../cli/command.ts'
-import { integer, variadic } from '../cli/options.ts'
-import { Clusters } from '../dashboard/clusters.ts'
-import { clusterNames } from '../dashboard/names.ts'
+import { defineCommand, integer, variadic } from '../cli/command.ts'
+import { Clusters, clusterNames } from '../dashboard/clusters.ts'
 
 const pageAt = (path: string): string | null =>
   /^(clusters|[^/]+\/dashboard)$/.test(path) ? 'dashboard.html.gz' : null

@@ -1,5 +1,4 @@
-import { defineCommand } from '../cli/command.ts'
-import { FORCE_OPTION, flag, integer, optional, text } from '../cli/options.ts'
+import { defineCommand, FORCE_OPTION, flag, integer, optional, text } from '../cli/command.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { changeClusterRole } from '../failover/cluster-role.ts'

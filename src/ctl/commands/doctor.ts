@@ -11,13 +11,12 @@ import { type DoctorFacts, type Finding, findingsOf } from '../../diagnostics/do
 import { readCheckup } from '../../diagnostics/doctor/read-checkup.ts'
 import type { MemberState } from '../../diagnostics/status/state.ts'
 import type { Checkup } from '../../ports/checkup.ts'
-import { defineCommand } from '../cli/command.ts'
-import { GROUP_OPTION, JSON_OPTION, optional, text } from '../cli/options.ts'
+import { wrap } from '../../terminal/width.ts'
+import { defineCommand, GROUP_OPTION, JSON_OPTION, optional, text } from '../cli/command.ts'
 import { clusterName, groupOrConfigured, type KeyTreeId, tryStore } from '../dcs/reading.ts'
 import { answerText, callAt } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
-import { wrap } from '../status/wrap.ts'
 import { withProgress } from '../term/progress.ts'
 
 const EXIT = { note: 0, warning: 1, error: 2, unknown: 3 } as const

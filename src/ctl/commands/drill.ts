@@ -1,26 +1,29 @@
 import { DRILL_TABLE_PREFIX } from '../../cluster/drill-table.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
-import { noDcsAccessField } from '../application-host/unseen.ts'
-import { defineCommand } from '../cli/command.ts'
-import { optional } from '../cli/options.ts'
+import { mergedEvents } from '../../diagnostics/incidents/events.ts'
+import { reasonWords, takeoverPhases } from '../../diagnostics/incidents/reasons.ts'
+import { findIncidents } from '../../diagnostics/incidents/stories.ts'
+import type { ClusterState } from '../../diagnostics/status/state.ts'
+import { wrap } from '../../terminal/width.ts'
+import { noDcsAccessField } from '../application-host/router-file.ts'
+import { defineCommand, optional } from '../cli/command.ts'
 import { clusterName, groupOrConfigured, readGroup } from '../dcs/reading.ts'
-import { asApplication } from '../drill/application-login.ts'
 import { analyseRecording } from '../drill/checker.ts'
 import { Drill, type DrillPlan, unhealthyClusterError } from '../drill/drill.ts'
 import { reportPage } from '../drill/page.ts'
-import { checkOptions, DRILL_OPTIONS, loginsOf, serversOf, whyNotReadyForDrill } from '../drill/plan.ts'
+import { asApplication, checkOptions, DRILL_OPTIONS, loginsOf, serversOf, whyNotReadyForDrill } from '../drill/plan.ts'
+import type { Takeover } from '../drill/report.ts'
 import { EXIT_CODES, reportOf } from '../drill/report.ts'
 import { DrillTable } from '../drill/table.ts'
-import { takeoverSince } from '../drill/takeover.ts'
 import { reportText } from '../drill/text.ts'
 import { CtlError } from '../errors.ts'
 import { fitCandidate } from '../failover/fit-candidate.ts'
 import type { Session } from '../session.ts'
 import { askServer } from '../sql/ask.ts'
 import { askAgents } from '../status/ask.ts'
-import { wrap } from '../status/wrap.ts'
 import { requireYes } from '../term/prompts.ts'
+import { readJournals } from '../why/journals.ts'
 
 /** Reads `synchronous_commit` for the report, and the tables that other drills have left in this database. */
 const PRECHECK_SQL = `SELECT current_setting('synchronous_commit'),
@@ -131,4 +134,19 @@ async function confirmPlan(
     ? terminal
     : { ...terminal, readLine, write: (text: string) => terminal.writeError(text) }
   await requireYes(promptTerminal, 'Begin the drill?')
+}
+
+const JOURNAL_MS = 3000
+
+/**
+ * Asks the journals about the change of leader since `before`, whose time is by a member's clock.
+ * @returns `null` unless they have exactly one such change
+ */
+async function takeoverSince(session: Session, before: ClusterState): Promise<Takeover | null> {
+  const { journals } = await readJournals(session, before.members, before.at, JOURNAL_MS)
+  const [story, second] = findIncidents(mergedEvents(journals)).filter(
+    ({ leaders, anchor }) => leaders !== null && anchor.at >= before.at,
+  )
+  if (!story || second || story.leaders?.before !== before.lockOwner) return null
+  return { wasRequested: story.request !== null, why: reasonWords(story), phases: takeoverPhases(story) }
 }

@@ -1,6 +1,5 @@
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
-import { defineCommand } from '../cli/command.ts'
-import { choice, GROUP_OPTION, optional, text } from '../cli/options.ts'
+import { choice, defineCommand, GROUP_OPTION, optional, text } from '../cli/command.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import { membersByRoleOrName, ROLE_FILTERS } from '../members/roles.ts'

@@ -4,18 +4,19 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { mergePatch } from '../../config/merge.ts'
 import type { Finding } from '../../config/sections/section.ts'
 import { differingState, editedConfig } from '../../config/stored-state.ts'
-import { defineCommand } from '../cli/command.ts'
-import { flag, GROUP_OPTION, optional, text, texts } from '../cli/options.ts'
-import { clusterName, groupOrConfigured, readGroup, requireConfig } from '../dcs/reading.ts'
+import { defineCommand, flag, GROUP_OPTION, optional, text, texts } from '../cli/command.ts'
+import { clusterName, groupOrConfigured, readGroup, requireConfig, storeConfig } from '../dcs/reading.ts'
 import { changedConfig, isSameValue, parseMapping } from '../edit-config/config-edit.ts'
-import { logFindings, newFindings, refuseUnusable, warnOfPatroniTiming } from '../edit-config/config-findings.ts'
-import { droppedSlotWarnings } from '../edit-config/dropped-slots.ts'
-import { type EditedConfig, editConfig } from '../edit-config/editing.ts'
-import { parametersOfLeader } from '../edit-config/server-parameters.ts'
-import { showDiff } from '../edit-config/show-diff.ts'
-import { storeConfig } from '../edit-config/store-config.ts'
+import {
+  logFindings,
+  newFindings,
+  parametersOfLeader,
+  refuseUnusable,
+  warnOfPatroniTiming,
+} from '../edit-config/config-findings.ts'
+import { type EditedConfig, editConfig, showDiff } from '../edit-config/editing.ts'
+import { droppedSlotWarnings, warnIfSlotUnusable } from '../edit-config/slot-warnings.ts'
 import { CtlError } from '../errors.ts'
-import { warnIfSlotUnusable } from '../failover/slot-outcome.ts'
 import type { Session } from '../session.ts'
 import { yamlText } from '../table/format.ts'
 import { confirm } from '../term/prompts.ts'

@@ -1,5 +1,13 @@
-import { defineCommand } from '../cli/command.ts'
-import { choice, FORCE_OPTION, GROUP_OPTION, required, variadic, withDefault, word } from '../cli/options.ts'
+import {
+  choice,
+  defineCommand,
+  FORCE_OPTION,
+  GROUP_OPTION,
+  required,
+  variadic,
+  withDefault,
+  word,
+} from '../cli/command.ts'
 import { readSnapshot, tryStore } from '../dcs/reading.ts'
 import type { Snapshot } from '../dcs/snapshot.ts'
 import { answersInTurn, answerText, callMember, hasStatus, reportFailure } from '../members/calls.ts'

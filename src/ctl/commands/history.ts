@@ -1,7 +1,6 @@
 import type { HistoryRecord } from '../../cluster/keys/history.ts'
 import { prettyTable, rightAligned } from '../../terminal/pretty.ts'
-import { defineCommand } from '../cli/command.ts'
-import { choice, GROUP_OPTION, optional, withDefault } from '../cli/options.ts'
+import { choice, defineCommand, GROUP_OPTION, optional, withDefault } from '../cli/command.ts'
 import { clusterName, groupOrConfigured, readGroup } from '../dcs/reading.ts'
 import type { Format } from '../table/format.ts'
 import { FORMATS, printRecords, printTsv } from '../table/format.ts'

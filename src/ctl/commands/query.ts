@@ -1,7 +1,6 @@
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
-import { defineCommand } from '../cli/command.ts'
-import { choice, flag, GROUP_OPTION, optional, optionLabel, text, withDefault } from '../cli/options.ts'
+import { choice, defineCommand, flag, GROUP_OPTION, optional, optionLabel, text, withDefault } from '../cli/command.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { type Target } from '../dcs/snapshot.ts'
 import { CtlError, messageOf, UsageError } from '../errors.ts'

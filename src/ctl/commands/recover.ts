@@ -1,17 +1,16 @@
 import { BACKUP_TOOLS } from '../../cluster/settings/backup-plan.ts'
-import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
-import { TIMELINE_OPTION } from '../backups/restoring.ts'
 import {
   checkToolOptions,
+  POINT_OPTIONS,
   REPOSITORY_OPTION,
   readStorage,
   STORAGE_OPTIONS,
   storageOfHost,
   withStorage,
-} from '../backups/storage-options.ts'
-import { POINT_OPTIONS } from '../backups/target-options.ts'
-import { defineCommand } from '../cli/command.ts'
-import { choice, flag, text } from '../cli/options.ts'
+} from '../backups/options.ts'
+import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
+import { TIMELINE_OPTION } from '../backups/restoring.ts'
+import { choice, defineCommand, flag, text } from '../cli/command.ts'
 import { requireSecrets } from '../configuration/unread-secrets.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { CtlError, SetupError, UsageError } from '../errors.ts'

@@ -1,7 +1,6 @@
 import { lastSlotCopiesText } from '../../cluster/last-slots.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { defineCommand } from '../cli/command.ts'
-import { flag, GROUP_OPTION, integer, required, variadic, withDefault } from '../cli/options.ts'
+import { defineCommand, flag, GROUP_OPTION, integer, required, variadic, withDefault } from '../cli/command.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import { newCopyLoss } from '../failover/lost-commits.ts'

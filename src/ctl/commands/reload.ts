@@ -1,5 +1,4 @@
-import { defineCommand } from '../cli/command.ts'
-import { choice, FORCE_OPTION, GROUP_OPTION, required, variadic, withDefault } from '../cli/options.ts'
+import { choice, defineCommand, FORCE_OPTION, GROUP_OPTION, required, variadic, withDefault } from '../cli/command.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import { loopWaitSeconds } from '../dcs/snapshot.ts'
 import { callMember, hasStatus, reportFailure } from '../members/calls.ts'

@@ -1,6 +1,5 @@
 import { lockOwner } from '../../cluster/keys/view.ts'
-import { defineCommand } from '../cli/command.ts'
-import { choice, GROUP_OPTION, required, withDefault } from '../cli/options.ts'
+import { choice, defineCommand, GROUP_OPTION, required, withDefault } from '../cli/command.ts'
 import { askStore, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import { clusterRemovalLoss } from '../failover/lost-commits.ts'

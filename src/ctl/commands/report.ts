@@ -1,7 +1,6 @@
 import { errorText } from '../../cluster/text/error-text.ts'
 import { writeBundle } from '../../report/bundle.ts'
-import { defineCommand } from '../cli/command.ts'
-import { GROUP_OPTION, optional, text } from '../cli/options.ts'
+import { defineCommand, GROUP_OPTION, optional, text } from '../cli/command.ts'
 import { clusterName, groupOrConfigured } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import { collect, REPORT_MS } from '../report/collect.ts'

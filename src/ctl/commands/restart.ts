@@ -2,8 +2,17 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { printTimestamp, type Timestamp } from '../../cluster/text/timestamp.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 import { parseVersionLimit } from '../../cluster/text/version-limit.ts'
-import { defineCommand } from '../cli/command.ts'
-import { choice, FORCE_OPTION, flag, GROUP_OPTION, optional, text, variadic, withDefault } from '../cli/options.ts'
+import {
+  choice,
+  defineCommand,
+  FORCE_OPTION,
+  flag,
+  GROUP_OPTION,
+  optional,
+  text,
+  variadic,
+  withDefault,
+} from '../cli/command.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { loopWaitSeconds, type Snapshot, type Target } from '../dcs/snapshot.ts'
 import { CtlError, UsageError } from '../errors.ts'

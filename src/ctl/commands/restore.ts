@@ -5,31 +5,29 @@
  */
 
 import { rm } from 'node:fs/promises'
-import { carryHistory } from '../../backup/carry-history.ts'
 import { copyPlaceObstacle, removeCopy } from '../../backup/make-copy.ts'
 import { removeUnfinished } from '../../backup/rebuild-member.ts'
 import {
+  beforeRestoreDir,
+  carryHistory,
+  completeSwap,
   isRunning,
   readRestoreMarker,
+  removeInterrupted,
   removeRestoreMarker,
   restoreMarkerFile,
-  writeRestoreMarker,
-} from '../../backup/restore-note.ts'
-import {
-  beforeRestoreDir,
-  completeSwap,
-  removeInterrupted,
   restoreStagingDir,
   swapBack,
   swapIn,
   swapObstacle,
+  writeRestoreMarker,
 } from '../../backup/swap.ts'
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import type { RestartPurpose } from '../../cluster/reports/journal-event.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { type CopyServer, signalCopy, stopCopy } from '../../pg-tools/copy.ts'
-import { requestWork } from '../backups/backup-wait.ts'
+import { POINT_OPTIONS } from '../backups/options.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
   planRestore,
@@ -41,9 +39,8 @@ import {
   TIMELINE_OPTION,
   untilText,
 } from '../backups/restoring.ts'
-import { POINT_OPTIONS } from '../backups/target-options.ts'
-import { defineCommand } from '../cli/command.ts'
-import { flag, required, text } from '../cli/options.ts'
+import { requestWork } from '../backups/work.ts'
+import { defineCommand, flag, required, text } from '../cli/command.ts'
 import { requireSecrets } from '../configuration/unread-secrets.ts'
 import { readGroup, readOwnGroup } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'

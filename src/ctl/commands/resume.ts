@@ -1,5 +1,4 @@
-import { defineCommand } from '../cli/command.ts'
-import { flag, GROUP_OPTION, optional } from '../cli/options.ts'
+import { defineCommand, flag, GROUP_OPTION, optional } from '../cli/command.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { setPause } from '../failover/pause.ts'
 

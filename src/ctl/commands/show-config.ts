@@ -1,5 +1,4 @@
-import { defineCommand } from '../cli/command.ts'
-import { GROUP_OPTION, optional } from '../cli/options.ts'
+import { defineCommand, GROUP_OPTION, optional } from '../cli/command.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { yamlText } from '../table/format.ts'
 

@@ -1,3 +1,7 @@
+import { agentKind } from '../../cluster/agent-kind.ts'
+import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
+import { describe, found, unknownCircumstances } from '../../cluster/problems/table.ts'
+import type { Problem } from '../../cluster/reports/problem.ts'
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
 import { incidentDocument } from '../../diagnostics/incidents/print.ts'
 import { findIncidents, isRefusalToLead, lastMajorIncident } from '../../diagnostics/incidents/stories.ts'
@@ -8,16 +12,14 @@ import {
   withHarmlessLossesAsNotes,
 } from '../../diagnostics/status/problems/diverged-commits.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
-import { isAsIntended } from '../../diagnostics/status/verdict-codes.ts'
-import { noDcsAccessField, noDcsAccessNotice } from '../application-host/unseen.ts'
-import { defineCommand } from '../cli/command.ts'
-import { GROUP_OPTION, JSON_OPTION, optional } from '../cli/options.ts'
-import { clusterName, groupOrConfigured } from '../dcs/reading.ts'
+import { isAsIntended, VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
+import { noDcsAccessField, noDcsAccessNotice } from '../application-host/router-file.ts'
+import { defineCommand, GROUP_OPTION, JSON_OPTION, optional } from '../cli/command.ts'
+import { clusterName, groupOrConfigured, tryStore } from '../dcs/reading.ts'
 import { type RaftTrouble, raftTrouble } from '../dcs/without-store.ts'
 import type { Session } from '../session.ts'
-import { askAgents } from '../status/ask.ts'
+import { askAgents, STORE_MS } from '../status/ask.ts'
 import { statusScreen } from '../status/screen.ts'
-import { workerProblems } from '../status/workers.ts'
 import { WATCH_OPTIONS, watched } from '../term/watch.ts'
 import { readJournals } from '../why/journals.ts'
 
@@ -101,4 +103,30 @@ async function readIncidents(session: Session, { members, problems, at }: Cluste
   const answering = members.filter(({ answers }) => answers)
   const { journals } = await readJournals(session, answering, sinceMs, JOURNAL_LIMIT_MS)
   return findIncidents(mergedEvents(journals))
+}
+
+/** One problem for each worker group of a Citus formation that is not known to take writes. */
+async function workerProblems(session: Session, cluster: string): Promise<readonly Problem[]> {
+  const place = { cluster, group: null }
+  const read = await tryStore(session, place, (store, budget) => store.loadGroups(budget), STORE_MS).catch(() => null)
+  const around = unknownCircumstances(cluster, null)
+  if (read?.kind !== 'done') return [describe(found('worker_group', null), around)]
+  const workers = [...read.value].filter(([group]) => group !== 0).sort(([a], [b]) => a - b)
+  const troubles = workers.map(async ([group, view]): Promise<readonly Problem[]> => {
+    const trouble = await troubleOf(session, cluster, group, view)
+    return trouble === null ? [] : [describe(found('worker_group', { group, trouble }), around)]
+  })
+  return (await Promise.all(troubles)).flat()
+}
+
+async function troubleOf(session: Session, cluster: string, group: number, view: ClusterView): Promise<string | null> {
+  const { state } = await askAgents(session, cluster, group)
+  if (state) {
+    const { canWrite, word } = VERDICTS[state.verdict.code]
+    return canWrite || state.verdict.code === 'follows' ? null : `${word}. ${state.verdict.sentence}`
+  }
+  // Patroni gives no verdict, so the state in its member key is used instead.
+  const leader = leaderMember(view)?.data
+  if (leader && agentKind(leader) === 'patroni') return leader.state === 'running' ? null : 'its primary does not run'
+  return `${view.leader ? '' : 'it has no leader, and '}none of its agents answers`
 }

@@ -1,5 +1,4 @@
-import { defineCommand } from '../cli/command.ts'
-import { FORCE_OPTION, flag, GROUP_OPTION, optional, text } from '../cli/options.ts'
+import { defineCommand, FORCE_OPTION, flag, GROUP_OPTION, optional, text } from '../cli/command.ts'
 import { clusterName } from '../dcs/reading.ts'
 import { manualFailover } from '../failover/manual-failover.ts'
 

@@ -1,5 +1,4 @@
-import { defineCommand } from '../cli/command.ts'
-import { GROUP_OPTION, variadic } from '../cli/options.ts'
+import { defineCommand, GROUP_OPTION, variadic } from '../cli/command.ts'
 import { clusterName, readSnapshotOrMembers } from '../dcs/reading.ts'
 import { silentMembers } from '../members/silent-members.ts'
 import { memberTable } from '../table/member-table.ts'

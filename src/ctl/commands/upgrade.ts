@@ -4,8 +4,7 @@
  */
 import { isAbsolute, resolve } from 'node:path'
 import { lockOwner } from '../../cluster/keys/view.ts'
-import { defineCommand } from '../cli/command.ts'
-import { flag, float, integer, optional, text, withDefault, word } from '../cli/options.ts'
+import { defineCommand, flag, float, integer, optional, text, withDefault, word } from '../cli/command.ts'
 import { clusterName, readGroup, readOwnGroup } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'

@@ -1,4 +1,5 @@
 import { lastLeaderOf } from '../../cluster/keys/last-leader.ts'
+import { stallWords } from '../../cluster/problems/concluded/stalls.ts'
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { printJson } from '../../cluster/text/json.ts'
 import { costDocument, costLines, withComparedWal } from '../../diagnostics/incidents/cost.ts'
@@ -11,17 +12,18 @@ import {
   leaderChangedText,
 } from '../../diagnostics/incidents/stories.ts'
 import type { Incident } from '../../diagnostics/incidents/story.ts'
-import { noDcsAccessField, noDcsAccessNotice } from '../application-host/unseen.ts'
-import { defineCommand } from '../cli/command.ts'
-import { GROUP_OPTION, JSON_OPTION, optional, text } from '../cli/options.ts'
+import { failoverWords } from '../../diagnostics/status/problems/stalls.ts'
+import { readReport } from '../../diagnostics/status/reading/report.ts'
+import { noDcsAccessField, noDcsAccessNotice } from '../application-host/router-file.ts'
+import { defineCommand, GROUP_OPTION, JSON_OPTION, optional, text } from '../cli/command.ts'
 import { clusterName, groupOrConfigured, readSnapshotOrMembers } from '../dcs/reading.ts'
 import { allTargets, type Snapshot } from '../dcs/snapshot.ts'
 import { DcsUnreachableError } from '../dcs/without-store.ts'
 import { CtlError, SetupError } from '../errors.ts'
+import { callAt, documentOf } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
 import { type MemberAddress, type MissingJournal, readJournals } from '../why/journals.ts'
-import { stalledMembersText } from '../why/present-trouble.ts'
 
 /** At most this many other incidents are listed below the one that is explained. */
 const OTHERS_MAX = 5
@@ -203,4 +205,16 @@ function parseSince(since: string, nowMs: number): number {
   const at = Date.parse(since)
   if (/^\d{4}-\d\d-\d\d/.test(since) && Number.isFinite(at)) return at
   throw new CtlError(`Unable to parse --since ${since}: a time like 2026-01-31T14:00:00Z, or 30m, 2h, 7d is expected`)
+}
+
+/** A line for each member that is stalled now. The DCS cannot tell: such a member still publishes `running`. */
+async function stalledMembersText(session: Session, members: readonly MemberAddress[]): Promise<string> {
+  const lines = members.map(async ({ name, apiUrl }): Promise<string> => {
+    if (apiUrl === null) return ''
+    const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni' })
+    const progress = readReport(documentOf(answer))?.progress
+    if (!progress || progress.stalls.length === 0) return ''
+    return `Problem of ${name}: ${progress.stalls.map(stallWords).join(', ')}.${failoverWords(progress.failover)}\n`
+  })
+  return (await Promise.all(lines)).join('')
 }

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ConfigFiles } from '../../config/files.ts'
-import { type ConfigurationRequest, loadConfiguration } from './configuration.ts'
-import { defaultConfigFile } from './configuration-file.ts'
+import { type ConfigurationRequest, defaultConfigFile, loadConfiguration } from './configuration.ts'
 import { withDcsUrl } from './dcs-url.ts'
 
 function memoryFiles(files: Readonly<Record<string, string>>): ConfigFiles {

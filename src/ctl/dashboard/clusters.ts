@@ -3,6 +3,8 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
 import { summaryOf, worstFirst } from '../../diagnostics/status/views/overview.ts'
 import type { LocalAnswer, LocalRequest } from '../../http/local-server.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { CtlError } from '../errors.ts'
 import { answerText, callAt } from '../members/calls.ts'
 import type { MemberCall, Session } from '../session.ts'
 import { type AgentReports, askAgents } from '../status/ask.ts'
@@ -110,5 +112,28 @@ export class Clusters {
     return answer.kind === 'answered'
       ? { status: answer.status, body: call.method === 'GET' ? answer.body : answerText(answer.body) }
       : { status: 504, body: answer.reason }
+  }
+}
+
+/** The list of clusters is read again at this interval, so a new cluster can take this long to appear. */
+const AGAIN_MS = 60_000
+
+/**
+ * Returns the clusters to show. They are the named ones, or else all in the DCS, which is read again each minute. While the DCS is down,
+ * the last list stays.
+ */
+export function clusterNames(session: Session, given: readonly string[]): () => Promise<readonly string[]> {
+  const { clock, stores, config, signal } = session
+  let known: readonly string[] = given
+  let readAt = Number.NEGATIVE_INFINITY
+  return async () => {
+    if (given.length > 0 || clock.now() - readAt < AGAIN_MS) return known
+    readAt = clock.now()
+    const found = await withBudget(clock, READ_MS, signal, (budget) => stores.clusters(budget))
+    const own = config.scope === null ? [] : [config.scope]
+    known = [...new Set([...(found ?? known), ...own])]
+    if (known.length === 0)
+      throw new CtlError(`${stores.description} cannot list its clusters: name them, matriarchctl dashboard A B`)
+    return known
   }
 }

@@ -7,7 +7,7 @@ import type { Budget } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
 import { isRouterFile } from '../application-host/router-file.ts'
 import { CtlError, SetupError } from '../errors.ts'
-import { ownAgents } from '../members/own-agents.ts'
+import { ownAgents } from '../members/calls.ts'
 import { withLimit } from '../poll.ts'
 import type { ClusterStore, Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
@@ -139,4 +139,22 @@ export function tryWriteConfig(
   version: Version | null,
 ): Promise<StoreOutcome> {
   return tryStore(session, place, (store, budget) => store.writeConfig(document, version, budget))
+}
+
+/** Replaces the dynamic configuration that was read at `version`. @throws {CtlError} */
+export async function storeConfig(
+  session: Session,
+  place: KeyTreeId,
+  document: JsonObject,
+  version: Version | null,
+): Promise<void> {
+  const { description } = session.stores
+  const written = await tryWriteConfig(session, place, document, version)
+  if (written.kind === 'refused' && 'isFinal' in written)
+    throw new CtlError(`${description} rejected the configuration: ${written.reason}`)
+  if (written.kind === 'refused') throw new CtlError('Config modification aborted due to concurrent changes')
+  if (written.kind === 'unknown')
+    throw new CtlError(
+      `${description} did not answer, the configuration may or may not have been changed: ${written.reason}`,
+    )
 }

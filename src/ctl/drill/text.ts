@@ -1,6 +1,6 @@
 // `matriarchctl drill` runs test clients during a switchover or a fault, and measures the outage and the lost commits. This file has the wording of
 // its report, which the terminal output and the HTML page share.
-import { wrap } from '../status/wrap.ts'
+import { wrap } from '../../terminal/width.ts'
 import type { Outage, Span } from './checker.ts'
 import { type Report, seconds } from './report.ts'
 

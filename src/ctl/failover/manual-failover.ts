@@ -17,7 +17,7 @@ import { allTargets, type Group, loopWaitSeconds, promotionCandidates, type Snap
 import { CtlError, messageOf } from '../errors.ts'
 import { isInService, isLeading, waitForMembers } from '../follow.ts'
 import { answerText, callMember } from '../members/calls.ts'
-import { requireKnownSite } from '../members/known-site.ts'
+import { requireKnownSite } from '../members/roles.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
 import { askInteger, askText, requireYes } from '../term/prompts.ts'

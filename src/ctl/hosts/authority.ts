@@ -12,7 +12,7 @@ import {
   validityFrom,
   writeNewDirectory,
 } from '../../system/host-files.ts'
-import { integer } from '../cli/options.ts'
+import { integer } from '../cli/command.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
 

@@ -20,7 +20,7 @@ import type { CertificateChange, HostCertificates } from '../../ports/certificat
 import { withBudget } from '../../ports/clock.ts'
 import { errorText } from '../../postgres/files.ts'
 import type { Host } from '../../system/host-files.ts'
-import { raftStatus } from '../dcs/raft-changes.ts'
+import { raftStatus } from '../dcs/raft-group.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Target } from '../dcs/snapshot.ts'
 import { CtlError, SetupError } from '../errors.ts'

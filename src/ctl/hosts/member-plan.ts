@@ -11,6 +11,7 @@ import { slotName } from '../../cluster/connections/slot-name.ts'
 import { isVersionBelow, type Member, memberDataFrom } from '../../cluster/keys/member.ts'
 import { version } from '../../cluster/keys/stored.ts'
 import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import { statementOf } from '../../cluster/problems/wording.ts'
 import { suitsStrictMode, synchronousCount } from '../../cluster/settings/default-replication.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import { joinHostPort, splitHostPort } from '../../cluster/text/host-port.ts'
@@ -189,7 +190,7 @@ function forecastNotes(
       planned,
     ),
     standbysOf: (primary, lost) => previewStandbys(cluster, primary, lost),
-  }).map(({ text, todo }) => `Afterwards ${text}. ${todo}`)
+  }).map(({ text, todo }) => `Afterwards ${statementOf(text)}. ${todo}`)
 }
 
 const voterHost = ({ address }: RaftMember): string => splitHostPort(address, null).host

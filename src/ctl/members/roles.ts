@@ -1,5 +1,7 @@
+import { sitesOf } from '../../cluster/settings/sites.ts'
 import type { Group, Snapshot, Target } from '../dcs/snapshot.ts'
 import { allTargets, targetsOf } from '../dcs/snapshot.ts'
+import { CtlError } from '../errors.ts'
 
 /** Values of `--role` (spec ctl.md 3). */
 export const ROLE_FILTERS = ['leader', 'primary', 'standby-leader', 'replica', 'standby', 'any'] as const
@@ -42,4 +44,14 @@ export function leaderFirst(group: Group): Target[] {
   const reachable = targetsOf(group).filter(({ member }) => member.data.apiUrl !== null)
   const isLeader = ({ name }: Target): boolean => name === group.view.leader?.name
   return [...reachable.filter(isLeader), ...reachable.filter((one) => !isLeader(one))]
+}
+
+/** @throws {CtlError} where `--site` names a site that no member of these clusters has */
+export function requireKnownSite(site: string | null | undefined, snapshots: readonly Snapshot[]): void {
+  const sites = sitesOf(snapshots.flatMap(({ groups }) => groups.flatMap(({ view }) => view.members)))
+  if (site === null || site === undefined || sites.includes(site)) return
+  const known = sites.length > 0 ? `its sites are ${sites.join(', ')}` : 'no member has a site'
+  throw new CtlError(
+    `Site ${site} does not exist in cluster ${snapshots.map(({ cluster }) => cluster).join(', ')}: ${known}`,
+  )
 }

@@ -19,6 +19,7 @@ import {
 import { fileObstacle, installedStorage, storageId, writeStorage } from '../../backup/storage/file.ts'
 import { version } from '../../cluster/keys/stored.ts'
 import { type ClusterView, EMPTY_VIEW, isLocked } from '../../cluster/keys/view.ts'
+import { parsePartnerSite } from '../../cluster/partner-site.ts'
 import { parseBackupPlan } from '../../cluster/settings/backup-plan.ts'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
@@ -44,13 +45,13 @@ import { askStore, readGroup } from '../dcs/reading.ts'
 import { groupOf, settingsOf } from '../dcs/snapshot.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import { withHosts } from '../hosts/member-plan.ts'
+import { askPartner } from '../rejoin/run.ts'
 import type { LocalMember, Session } from '../session.ts'
 import { confirmName } from '../term/prompts.ts'
 import { strictModeText } from './ending.ts'
 import { clusterPrefix, ownRaftOptions, whatStillRuns } from './look.ts'
 import { keysForSolePrimary, recoveredConfig, withPrefix } from './new-group.ts'
 import { setPasswords, withPrivateServerSettings } from './passwords.ts'
-import { refuseBesidePartner } from './promoted-partner.ts'
 
 interface Request {
   readonly cluster: string
@@ -289,4 +290,25 @@ async function prepareDcs(
     store.writeInitialize(systemIdentifier, { createOnly: true }, budget),
   )
   return null
+}
+
+/**
+ * Refuses `matriarchctl recover` if the partner site has been promoted. The recovered member would begin a timeline that the partner does not know.
+ * Its agent would then find no proof of the partner's promotion, and would accept writes as a second primary.
+ * A partner that cannot be asked causes no refusal, because it must not hold up a disaster recovery.
+ * @param document the dynamic configuration
+ * @throws {CtlError} if the partner site has a primary with this system identifier
+ */
+export async function refuseBesidePartner(
+  session: Session,
+  document: JsonObject,
+  systemIdentifier: string | undefined,
+): Promise<void> {
+  const partner = document['standby_cluster'] ? null : parsePartnerSite(document['partner_site'])
+  const answers = await askPartner(session, partner)
+  const primary = answers.find((one) => one.kind === 'primary' && one.systemIdentifier === systemIdentifier)
+  if (!primary) return
+  throw new CtlError(
+    `Nothing was changed: the partner site has a primary at ${primary.host}:${primary.port}, so a recovery here would cause split-brain. Create this site again as its standby cluster. To give up the partner's data instead, stop that site first`,
+  )
 }

@@ -5,7 +5,7 @@ import { fields, hostNetwork, hostsIn, rulesIn } from '../../cluster/connections
 import type { HostReport } from '../../cluster/reports/host-report.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseSuccessor } from '../../raft/node/lineage.ts'
-import { raftStatus } from '../dcs/raft-changes.ts'
+import { raftStatus } from '../dcs/raft-group.ts'
 import { clusterName, readGroup, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'

@@ -16,13 +16,13 @@ import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { needsNoStream } from '../../cluster/reports/stream-need.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { generationInForce, type InPlaceRecord, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
-import { readGroup, readSnapshot } from '../dcs/reading.ts'
+import { readGroup, readSnapshot, storeConfig } from '../dcs/reading.ts'
 import { allTargets, type Group } from '../dcs/snapshot.ts'
-import { storeConfig } from '../edit-config/store-config.ts'
 import { CtlError } from '../errors.ts'
 import { statusOf } from '../follow.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
+import { firstRow } from '../sql/ask.ts'
 import { memberTable } from '../table/member-table.ts'
 import { requireYes } from '../term/prompts.ts'
 import { printSeconds } from '../term/time-text.ts'
@@ -39,7 +39,6 @@ import {
   upgradedDocument,
   withGuardedSite,
 } from './plan.ts'
-import { firstRow } from './question.ts'
 import { hostBlockers, membersWithoutOwnCommits, proveUpgrade } from './upgraded.ts'
 
 export interface RejoinRequest {

@@ -18,8 +18,8 @@ import { generationInForce, type InPlaceRecord, inPlaceRecordOf } from '../../up
 import type { Group } from '../dcs/snapshot.ts'
 import { answerText, callMember, documentOf } from '../members/calls.ts'
 import type { Session } from '../session.ts'
+import { firstRow } from '../sql/ask.ts'
 import { knownCopies, type PartnerPrimary } from './plan.ts'
-import { firstRow } from './question.ts'
 
 /** How long to wait for an agent's check of its host. The limit is long, because the agent measures the size of its whole data directory. */
 const CHECK_MS = 250_000

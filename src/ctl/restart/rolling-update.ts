@@ -12,7 +12,7 @@ import { nameList } from '../members/selection.ts'
 import { sleep } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
-import { ProgressDisplay } from '../term/progress-display.ts'
+import { ProgressDisplay } from '../term/progress.ts'
 import { requireYes } from '../term/prompts.ts'
 import {
   hasPendingRestart,

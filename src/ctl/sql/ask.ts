@@ -1,7 +1,8 @@
+import type { ServerAddress } from '../../cluster/partner-site.ts'
 import { type Clock } from '../../ports/clock.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { resultWithin } from '../poll.ts'
-import type { LocalMember } from '../session.ts'
+import type { LocalMember, Session } from '../session.ts'
 import type { Keywords, SqlClient, SqlFailure, SqlRows } from './client.ts'
 
 const ANSWER_MS = 10_000
@@ -39,4 +40,17 @@ export async function askServer(
   connected.session.close()
   if (answer === null) return { kind: 'failed', sqlState: null, message: `no answer within ${ANSWER_MS / 1000} s` }
   return answer.kind === 'failed' ? answer : answer.kind === 'rows' ? answer.rows : []
+}
+
+/**
+ * Runs one query for `demote-cluster --rejoin`, as the superuser, on a server of this site or of its partner site.
+ * @returns the first row, or the error text if the server gives no answer
+ */
+export async function firstRow(
+  { sql, config: { member }, clock, signal }: Session,
+  { host, port }: ServerAddress,
+  question: string,
+): Promise<readonly (string | null)[] | string> {
+  const answer = await askServer({ sql, clock }, superuserLogin(member, host, port), question, signal)
+  return 'kind' in answer ? answer.message : (answer[0] ?? [])
 }

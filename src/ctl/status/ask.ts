@@ -1,8 +1,7 @@
 import { errorText } from '../../cluster/text/error-text.ts'
 import { readState } from '../../diagnostics/status/reading/read-state.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
-import { callAt, documentOf } from '../members/calls.ts'
-import { ownAgents } from '../members/own-agents.ts'
+import { callAt, documentOf, ownAgents } from '../members/calls.ts'
 import { withLimit } from '../poll.ts'
 import type { Session } from '../session.ts'
 

@@ -10,9 +10,8 @@ import { byUrgency, isOutage } from '../../diagnostics/status/problems/items.ts'
 import { databaseLine } from '../../diagnostics/status/reading/database.ts'
 import type { ClusterState, MemberState } from '../../diagnostics/status/state.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
-import { displayWidth } from '../../terminal/width.ts'
+import { displayWidth, wrap } from '../../terminal/width.ts'
 import { canWaitLines, type TodoOmissions, todoLines } from './todo.ts'
-import { wrap } from './wrap.ts'
 
 const WIDTH = 80
 /** The output is shortened until it fits a terminal of this size. A narrower terminal shows the same words on more lines. */

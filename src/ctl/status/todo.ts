@@ -5,7 +5,7 @@
 
 import { type Problem, type Remedy, shownRemedies } from '../../cluster/reports/problem.ts'
 import { itemsOf, whereToRun } from '../../diagnostics/status/problems/items.ts'
-import { wrap } from './wrap.ts'
+import { wrap } from '../../terminal/width.ts'
 
 const BULLETS = { error: ' ! ', warning: ' ! ', note: ' - ' } as const
 

@@ -1,5 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
-import { printSpacedJson } from './json.ts'
+import { isObject, type Json, type JsonObject, printJson } from '../../cluster/text/json.ts'
 
 export const FORMATS = ['pretty', 'tsv', 'json', 'yaml', 'yml'] as const
 export type Format = (typeof FORMATS)[number]
@@ -36,4 +35,13 @@ export async function yamlFlowText(value: Json): Promise<string> {
 /** Tab-separated lines; nothing is quoted. */
 export function printTsv(headers: readonly string[], rows: readonly (readonly string[])[], delimiter = '\t'): string {
   return [headers, ...rows].map((row) => `${row.join(delimiter)}\n`).join('')
+}
+
+/** Prints JSON on one line with a space after each comma and colon, as patronictl does. */
+function printSpacedJson(value: Json): string {
+  if (Array.isArray(value)) return `[${(value as readonly Json[]).map(printSpacedJson).join(', ')}]`
+  if (!isObject(value)) return printJson(value)
+  return `{${Object.entries(value)
+    .map(([key, item]) => `${printJson(key)}: ${printSpacedJson(item)}`)
+    .join(', ')}}`
 }

@@ -1,9 +1,12 @@
+import { replicatefrom } from '../../cluster/keys/tags.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
+import type { MemberRow } from '../../cluster/reports/member-rows.ts'
+import { scheduledSwitchover } from '../../cluster/reports/member-rows.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { type PrettyColumn, prettyTable } from '../../terminal/pretty.ts'
 import { displayWidth } from '../../terminal/width.ts'
-import type { Snapshot } from '../dcs/snapshot.ts'
-import { footer } from './footer.ts'
+import type { Group, Snapshot } from '../dcs/snapshot.ts'
 import { type Format, printRecords, printTsv, yamlFlowText, yamlText } from './format.ts'
 import {
   type Cell,
@@ -13,7 +16,6 @@ import {
   memberRecords,
   shortenedReasons,
 } from './member-columns.ts'
-import { replicationTree } from './tree.ts'
 
 const RIGHT_ALIGNED: readonly ColumnName[] = ['Group', 'TL', 'Receive LSN', 'Receive Lag', 'Replay LSN', 'Replay Lag']
 
@@ -152,4 +154,73 @@ function title({ cluster, extent, groups }: Snapshot): string {
   return extent === 'group'
     ? ` Citus cluster: ${cluster} (group: ${number}, ${identity}) `
     : ` Cluster: ${cluster} (${identity}) `
+}
+
+/** The maximum length of the list of routers, in characters. */
+const ROUTERS_SHOWN = 200
+
+/** The lines below the table: maintenance mode, a scheduled switchover, and problems that need a DBA (spec ctl.md 4.7). */
+function footer(snapshot: Snapshot, withRouters: boolean): string {
+  return snapshot.groups
+    .flatMap((group) => {
+      const lines = groupLines(group, withRouters)
+      return lines.length > 0 && snapshot.extent === 'formation' ? [`Citus group: ${group.number}`, ...lines] : lines
+    })
+    .map((line) => `${line}\n`)
+    .join('')
+}
+
+function groupLines(group: Group, withRouters: boolean): string[] {
+  const lines = group.settings.paused ? [' Maintenance mode: on'] : []
+  const swap = group.settings.clusterSwap
+  if (swap)
+    lines.push(
+      ` Unfinished swap with cluster ${inOneLine(swap.peer, ROUTERS_SHOWN)} (${swap.phase}): swap-clusters resumes it, --rollback undoes it`,
+    )
+  const scheduled = scheduledSwitchover(group.view)
+  if (scheduled && (scheduled.from || scheduled.to)) {
+    lines.push(` Switchover scheduled at: ${scheduled.at}`)
+    if (scheduled.from) lines.push(`${'from'.padStart(24)}: ${scheduled.from}`)
+    if (scheduled.to) lines.push(`${'to'.padStart(24)}: ${scheduled.to}`)
+  }
+  const routers = group.view.members.find(({ name }) => name === lockOwner(group.view))?.data.routers ?? []
+  const isFailing = group.view.members.some(({ data }) => data.problems.some(({ code }) => code === 'router_fails'))
+  if (withRouters && routers.length > 0)
+    lines.push(
+      ` ${isFailing ? 'Routers' : 'Clients wait when the primary moves'}: ${inOneLine(routers.join(', '), ROUTERS_SHOWN)}`,
+    )
+  for (const { name, data } of group.view.members)
+    for (const { text } of data.problems) lines.push(` Problem of ${name}: ${text}`)
+  return lines
+}
+
+interface TreeRow {
+  readonly row: MemberRow
+  /** The member's name, preceded by the indentation of the tree. */
+  readonly label: string
+}
+
+/**
+ * Arranges one group as a replication tree (spec ctl.md 4.6). Members whose `replicatefrom` tags form a cycle come
+ * last, below the root, so that no member is hidden.
+ */
+function replicationTree(rows: readonly MemberRow[]): TreeRow[] {
+  const root = rows.find((row) => row.role.endsWith('leader')) ?? null
+  const others = rows.filter((row) => row !== root)
+  const parentOf = (row: MemberRow): MemberRow | null => {
+    const tags = row.published['tags']
+    const from = isObject(tags) ? replicatefrom(tags) : null
+    return others.find((other) => other !== row && other.name === from) ?? null
+  }
+  const drawn: TreeRow[] = root ? [{ row: root, label: root.name }] : []
+  const below = (parent: MemberRow | null, depth: number): void => {
+    for (const row of others.filter((one) => parentOf(one) === parent)) {
+      drawn.push({ row, label: `${'  '.repeat(depth - 1)}+ ${row.name}` })
+      below(row, depth + 1)
+    }
+  }
+  below(null, 1)
+  const isDrawn = new Set(drawn.map(({ row }) => row))
+  const circling = others.filter((row) => !isDrawn.has(row))
+  return [...drawn, ...circling.map((row) => ({ row, label: `+ ${row.name}` }))]
 }

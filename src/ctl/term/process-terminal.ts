@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline'
 import { ReadStream } from 'node:tty'
 import { readAtMost } from '../../files/read.ts'
 import { CLEAR, withoutControlCharacters } from '../../terminal/visible.ts'
-import type { Terminal } from './terminal.ts'
+import type { Terminal } from '../session.ts'
 
 export interface Streams {
   readonly input: ReadStream

@@ -10,7 +10,7 @@ import { delimiter, join } from 'node:path'
 import { readAtMost, TooLargeError } from '../../files/read.ts'
 import { serveLocally } from '../../http/local-server.ts'
 import { CtlError } from '../errors.ts'
-import type { Tools } from './tools.ts'
+import type { Tools } from '../session.ts'
 
 export interface ProcessTools extends Tools {
   /** Removes the temporary files that are in use, before the process exits on Ctrl-C. */

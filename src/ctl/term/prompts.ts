@@ -1,5 +1,5 @@
 import { Aborted, CtlError } from '../errors.ts'
-import type { Terminal } from './terminal.ts'
+import type { Terminal } from '../session.ts'
 
 /** Reads one line verbatim. An empty line yields `fallback`, or repeats the question if there is none (spec ctl.md 1.3). */
 export async function askText(terminal: Terminal, question: string, fallback?: string): Promise<string> {

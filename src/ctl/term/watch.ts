@@ -1,5 +1,5 @@
 import { elapsedMs } from '../../cluster/time.ts'
-import { flag, float } from '../cli/options.ts'
+import { flag, float } from '../cli/command.ts'
 import { shownError } from '../errors.ts'
 import type { Session } from '../session.ts'
 

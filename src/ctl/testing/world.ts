@@ -9,9 +9,8 @@ import { DONE, type StoreOutcome } from '../../ports/dcs.ts'
 import { CLEAR } from '../../terminal/visible.ts'
 import { CtlError } from '../errors.ts'
 import { type CtlEnvironment, runProgram } from '../program.ts'
-import type { MemberAnswer, MemberCall, RaftGroup } from '../session.ts'
+import type { MemberAnswer, MemberCall, RaftGroup, TemporaryFile } from '../session.ts'
 import type { Keywords, SqlClient } from '../sql/client.ts'
-import type { TemporaryFile } from '../term/tools.ts'
 
 /** Keys of a cluster relative to its tree, as text or as a document. */
 export type Keys = Readonly<Record<string, Json>>

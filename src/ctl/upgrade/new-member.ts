@@ -3,7 +3,9 @@
  * first agent runs `upgrade copy` to make the data.
  */
 
+import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { realpath, rename, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { isObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { at } from '../../config/document-path.ts'
@@ -24,8 +26,7 @@ import { recordCopyPosition, setSide } from '../../upgrade/following/side.ts'
 import { readGroup } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
-import { ProgressDisplay } from '../term/progress-display.ts'
-import { takeCopyFolder } from './copy-folder.ts'
+import { ProgressDisplay } from '../term/progress.ts'
 import { LeaderServer, leaderServer } from './leader-server.ts'
 import { bothInstallations, copySource, replicationUser } from './rehearse.ts'
 import { readUpgradeRecordOf } from './sides.ts'
@@ -168,4 +169,26 @@ async function hasOtherIcu(
   if (source.databases.every(({ icuIndexes }) => icuIndexes.count === 0)) return false
   const trial = await trySchema(login, [], target, signal)
   return trial.kind !== 'tried' || trial.icuVersion !== source.icuVersion
+}
+
+// `upgrade copy` works in `DATA_DIR.copy`, and deletes what a killed run has left there. A DBA may have given the same name to a backup of the data
+// directory, so the folder is deleted only if it holds nothing but this command's two subfolders.
+
+const OLD = 'old'
+const NEW = 'new'
+
+/**
+ * Removes the folder now, and again when this program exits.
+ * @returns the places for the copy of the old version and for the converted data
+ * @throws {CtlError} if the folder holds other files, which then stay
+ */
+export function takeCopyFolder(dataDir: string): { readonly workDir: string; readonly newDataDir: string } {
+  const folder = `${dataDir}.copy`
+  const foreign = existsSync(folder) ? readdirSync(folder).find((name) => name !== OLD && name !== NEW) : undefined
+  if (foreign !== undefined)
+    throw new CtlError(`The upgrade works in ${folder}, but that holds other files, such as ${foreign}. Rename it.`)
+  const remove = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 10 })
+  remove()
+  process.once('exit', remove)
+  return { workDir: join(folder, OLD), newDataDir: join(folder, NEW) }
 }

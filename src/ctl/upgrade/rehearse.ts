@@ -20,7 +20,7 @@ import { makeNewData } from '../../upgrade/copy/new-data.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import type { LocalMember, Session } from '../session.ts'
-import { ProgressDisplay } from '../term/progress-display.ts'
+import { ProgressDisplay } from '../term/progress.ts'
 import type { UpgradeCheckResult } from './check.ts'
 import type { LeaderServer } from './leader-server.ts'
 

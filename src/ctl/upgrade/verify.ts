@@ -27,9 +27,8 @@ import { compareRows, type Table, tablesOf } from '../../upgrade/verify/rows.ts'
 import { awaitFollower, CATCH_UP_MS, type DatabasePair } from '../../upgrade/verify/snapshots.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
-import { withProgress } from '../term/progress.ts'
+import { ProgressDisplay, withProgress } from '../term/progress.ts'
 import { LeaderServer } from './leader-server.ts'
-import { ProgressBar } from './progress-bar.ts'
 import { type ClusterSide, isSubscribed, readUpgradeRecordOf, withSides } from './sides.ts'
 import { agentRoles, differenceLines, searchPathTexts } from './status.ts'
 
@@ -189,5 +188,31 @@ async function* checkDatabase(
     }
   } finally {
     locker.close()
+  }
+}
+
+/** The progress through tables and indexes of known sizes. */
+class ProgressBar {
+  readonly #signal: AbortSignal
+  readonly #display: ProgressDisplay
+  readonly #totalBytes: number
+  #doneBytes = 0
+
+  constructor(session: Pick<Session, 'terminal' | 'clock' | 'signal'>, totalBytes: number) {
+    this.#signal = session.signal
+    this.#display = new ProgressDisplay(session)
+    this.#totalBytes = totalBytes
+  }
+
+  /** @param work may report the fraction of its bytes that is done, from 0 to 1 */
+  async during<T>(what: string, bytes: number, work: (onProgress: (part: number) => void) => Promise<T>): Promise<T> {
+    this.#signal.throwIfAborted()
+    const before = this.#doneBytes
+    const reach = (part: number): void => {
+      this.#doneBytes = Math.max(this.#doneBytes, before + Math.round(Math.min(part, 1) * bytes))
+      this.#display.report('verify', { doneBytes: this.#doneBytes, totalBytes: this.#totalBytes })
+    }
+    reach(0)
+    return this.#display.during(() => work(reach), what).finally(() => reach(1))
   }
 }

@@ -3,8 +3,7 @@
 // `--own-*` options describe the repository to which the clone itself will write.
 
 import { parseArgs } from 'node:util'
-import { positionPoint, type RecoveryPoint } from '../../backup/core/recovery-point.ts'
-import { backupFor } from '../../backup/core/restorable.ts'
+import { backupFor, positionPoint, type RecoveryPoint } from '../../backup/core/restorable.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import { parseBackupTool } from '../../cluster/settings/backup-plan.ts'
 import { whyNotEnoughSpace } from '../../pg-tools/copy.ts'

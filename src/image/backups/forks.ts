@@ -1,12 +1,7 @@
 // Chooses the backup and the timeline for a clone, if the source's archive has several histories because of a point-in-time recovery (PITR).
 
-import {
-  backupForPoint,
-  pointText,
-  type RecoveryPoint,
-  timelineAbandonedBefore,
-} from '../../backup/core/recovery-point.ts'
 import type { Backup } from '../../backup/core/repository.ts'
+import { backupForPoint, pointText, type RecoveryPoint, timelineAbandonedBefore } from '../../backup/core/restorable.ts'
 import { backupsLeadingTo, knownTimelines, type TimelineFacts } from '../../backup/core/timelines.ts'
 import { readPitr } from '../../cluster/wal/pitr-reason.ts'
 import { parseTimeline } from '../../cluster/wal/timeline.ts'

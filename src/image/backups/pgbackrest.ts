@@ -4,8 +4,7 @@
  * The `prefix` of a variable selects the repository: none for the cluster's own, `CLONE_` or `STANDBY_` for that of its source.
  */
 import { ARCHIVE_PUSH_SECTION, archivePushOptions } from '../../backup/core/archive-push.ts'
-import { restoreProcesses } from '../../backup/core/processes.ts'
-import { sectionText } from '../../backup/core/storage.ts'
+import { restoreProcesses, sectionText } from '../../backup/core/storage.ts'
 import { isStanza } from '../../cluster/settings/backup-plan.ts'
 import type { Variables } from '../variables.ts'
 import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './place.ts'

@@ -7,7 +7,7 @@ import { UPGRADE_ROLE } from './side.ts'
 
 // Each query returns one line for each object. Two major versions may print the same SQL, such as a view or a constraint, differently. So a line that
 // contains printed SQL comes with those pieces of SQL and with a statement that puts them into the temporary object `probe`, from which one server
-// can print both sides' SQL again (reprint.ts).
+// can print both sides' SQL again (compare.ts).
 
 export const USER_SCHEMA = `nspname !~ '^pg_' AND nspname NOT IN ('information_schema', '${UPGRADE_ROLE}')`
 /** Objects with a lower OID were made by initdb. */

@@ -14,7 +14,7 @@ import { CtlError } from '../../errors.ts'
 import { callAt, documentOf } from '../../members/calls.ts'
 import { poll } from '../../poll.ts'
 import type { MemberAnswer, Session } from '../../session.ts'
-import { ProgressDisplay } from '../../term/progress-display.ts'
+import { ProgressDisplay } from '../../term/progress.ts'
 
 /** A cluster and the record of its in-place upgrade. */
 export interface InPlaceState {

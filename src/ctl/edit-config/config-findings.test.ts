@@ -5,7 +5,7 @@ import { viewFromKeys } from '../../cluster/keys/view.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import type { Session } from '../session.ts'
 import { memberKey } from '../testing/world.ts'
-import { parametersOfLeader } from './server-parameters.ts'
+import { parametersOfLeader } from './config-findings.ts'
 
 test("if the leader's PostgreSQL hangs when it is asked about a parameter, the wait ends at the deadline with a warning", async (t) => {
   const stored = (text: string) => ({ text, version: version('1'), session: null })

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { takeCopyFolder } from './copy-folder.ts'
+import { takeCopyFolder } from './new-member.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'copy-folder-'))
 after(() => rmSync(root, { recursive: true, force: true }))

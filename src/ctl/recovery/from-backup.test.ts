@@ -4,7 +4,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { systemClock } from '../../system/clock.ts'
 import type { Session } from '../session.ts'
 import type { SqlClient } from '../sql/client.ts'
-import { refuseBesidePartner } from './promoted-partner.ts'
+import { refuseBesidePartner } from './from-backup.ts'
 
 const PARTNER = { partner_site: { host: 'west1,west2' } }
 

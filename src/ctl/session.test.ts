@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
-import type { Instant } from '../../cluster/time.ts'
-import type { Clock } from '../../ports/clock.ts'
-import { prettyTable } from '../../terminal/pretty.ts'
-import { CLEAR } from '../../terminal/visible.ts'
-import { processTerminal, type Streams } from './process-terminal.ts'
-import { withProgress } from './progress.ts'
-import { askInteger, askText, confirm } from './prompts.ts'
-import type { Terminal } from './terminal.ts'
+import type { Instant } from '../cluster/time.ts'
+import type { Clock } from '../ports/clock.ts'
+import { prettyTable } from '../terminal/pretty.ts'
+import { CLEAR } from '../terminal/visible.ts'
+import type { Terminal } from './session.ts'
+import { processTerminal, type Streams } from './term/process-terminal.ts'
+import { withProgress } from './term/progress.ts'
+import { askInteger, askText, confirm } from './term/prompts.ts'
 
 function piped(input: string): { readonly terminal: Terminal; readonly output: () => string } {
   const stdin = new PassThrough()

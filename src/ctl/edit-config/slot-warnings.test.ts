@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Json } from '../../cluster/text/json.ts'
-import { droppedSlotWarnings } from './dropped-slots.ts'
+import { droppedSlotWarnings } from './slot-warnings.ts'
 
 test('an edit warns of a replaced slot only if the agents read another definition', () => {
   const isReplaced = (before: Json, after: Json): boolean =>

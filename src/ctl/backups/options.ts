@@ -1,19 +1,21 @@
-/** The options by which `matriarchctl` is told where a pgBackRest repository is, in a directory or an S3 bucket, and how to open it. */
+// The options that say where a pgBackRest repository is and how to open it, and those that name a recovery target.
 
 import { randomBytes } from 'node:crypto'
 import { availableParallelism } from 'node:os'
-import { restoreProcesses } from '../../backup/core/processes.ts'
+import { positionPoint, type RecoveryPoint } from '../../backup/core/restorable.ts'
 import {
   CONFIG_DIR,
   commandWith,
   configFileIn,
   configText,
   parseStorage,
+  restoreProcesses,
   type Storage,
 } from '../../backup/core/storage.ts'
 import { installedStorage } from '../../backup/storage/file.ts'
+import { LSN_FORM, RESTORE_POINT_FORM } from '../../cluster/wal/recovery-target.ts'
 import type { Given } from '../cli/command.ts'
-import { flag, text } from '../cli/options.ts'
+import { flag, text } from '../cli/command.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { askSecret } from '../term/prompts.ts'
@@ -112,4 +114,26 @@ export function withStorage<T>(
     })
     return tools.withTemporaryFile(name('.conf'), config, ({ path }) => use(commandWith(path)))
   })
+}
+
+/** The recovery targets besides `--at`. */
+export const POINT_OPTIONS = {
+  lsn: text('--lsn', 'The recovery target LSN, such as 16/B374D848', 'LSN'),
+  restorePoint: text('--restore-point', 'The recovery target: a name given to pg_create_restore_point', 'NAME'),
+  backup: text('--backup', 'With --restore-point: a backup from before it. Without it: the oldest', 'LABEL'),
+}
+
+export type GivenPoint = Given<typeof POINT_OPTIONS>
+
+/** @throws {UsageError} */
+export function readPoint({ at, lsn, restorePoint, backup }: GivenPoint & { at: string | null }): RecoveryPoint | null {
+  if ([at, lsn, restorePoint].filter((one) => one !== null).length > 1)
+    throw new UsageError('Give only one of --at, --lsn and --restore-point.')
+  if (backup !== null && restorePoint === null) throw new UsageError('--backup needs --restore-point.')
+  if (restorePoint !== null && !RESTORE_POINT_FORM.form.test(restorePoint))
+    throw new UsageError(`--restore-point: expected ${RESTORE_POINT_FORM.expected}.`)
+  if (restorePoint !== null) return { kind: 'name', name: restorePoint }
+  const point = lsn === null ? null : positionPoint(lsn)
+  if (lsn !== null && point === null) throw new UsageError(`--lsn ${lsn}: expected ${LSN_FORM.expected}.`)
+  return point
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { archiverFindings, archiverIn } from './archiver.ts'
+import { archiverFindings, archiverIn } from './check.ts'
 
 test('pgBackRest or WAL-G is recognised in an archive_command only if the command runs that tool to push WAL', () => {
   const program = (command: string): string | undefined => archiverIn(command)?.program
