@@ -1,11 +1,12 @@
 // Builds the site: node site/build.mjs [--checkout DIR] [--out DIR] [--base /PATH/]
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { build } from 'vitepress'
 import { brokenLinks } from './links.mjs'
-import { documentsOf, sitePath } from './pages.mjs'
+import { pageText } from './page-text.mjs'
+import { documentsOf, sidebarOf, sitePath } from './pages.mjs'
 import { sourceAddress } from './repository.mjs'
 
 const SITE = dirname(fileURLToPath(import.meta.url))
@@ -31,9 +32,14 @@ if (!source) process.stderr.write('The repository has no known address, so links
 mkdirSync(join(SITE, '.build'), { recursive: true })
 const work = mkdtempSync(join(SITE, '.build/'))
 try {
-  for (const path of documentsOf(checkout)) cpSync(join(checkout, path), join(work, 'pages', sitePath(path)))
+  const sidebar = sidebarOf(readFileSync(join(checkout, 'docs/README.md'), 'utf8'))
+  for (const path of documentsOf(checkout)) {
+    const copy = join(work, 'pages', sitePath(path))
+    cpSync(join(checkout, path), copy)
+    if (path.endsWith('.md')) writeFileSync(copy, pageText(path, readFileSync(copy, 'utf8'), sidebar[0].items))
+  }
   // VitePress takes its settings only from .vitepress/config.mjs, which reads this.
-  process.env.MATRIARCH_SITE = JSON.stringify({ checkout, work, out, base, source })
+  process.env.MATRIARCH_SITE = JSON.stringify({ checkout, work, out, base, source, sidebar })
   await build(SITE)
 } finally {
   rmSync(work, { recursive: true })

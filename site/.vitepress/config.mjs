@@ -1,10 +1,9 @@
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { slug } from 'github-slugger'
 import { rewriteLinks } from '../links.mjs'
-import { documentsOf, sidebarOf } from '../pages.mjs'
+import { documentsOf } from '../pages.mjs'
 
-const { checkout, work, out, base, source } = JSON.parse(process.env.MATRIARCH_SITE)
+const { checkout, work, out, base, source, sidebar } = JSON.parse(process.env.MATRIARCH_SITE)
 
 /** A search for a task should find the manual before release notes, measurements and developers' pages. */
 const isSearched = (path) => !/^(bench|docs\/(development|spec))\/|^(CHANGELOG|CONTRIBUTING)\.md$/.test(path)
@@ -38,7 +37,7 @@ export default {
       { text: 'Manual', link: '/docs/' },
       { text: 'Troubleshooting', link: '/docs/troubleshooting' },
     ],
-    sidebar: sidebarOf(readFileSync(join(checkout, 'docs/README.md'), 'utf8')),
+    sidebar,
     outline: [2, 3],
     search: {
       provider: 'local',

@@ -4,6 +4,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { chromium } from 'playwright-core'
+import { DYNAMIC, KEYS } from '../../src/config/keys/all.ts'
+import { isState } from '../../src/config/stored-state.ts'
 import { BASE, buildSite, scratchFolder } from './build.ts'
 
 /** A small checkout whose only page has this text. */
@@ -60,7 +62,23 @@ test('the built site gives headings the same anchors as GitHub, shows braces as 
   assert.ok(page.includes('<code>{{ b }}</code> {c}'))
 })
 
-test('the manual builds as a site, its search finds the pages for a problem code and for a task, and its pages fit the width of a phone', async (t) => {
+test('consecutive blocks for several platforms become tabs, and a single one stays as it is', (t) => {
+  const block = (text: string): string => `\`\`\`sh\n${text}\n\`\`\`\n\n`
+  const blocks = [
+    block('# On a host\none'),
+    block('# With Ansible, later\ntwo'),
+    'Or:\n\n',
+    block('# On Kubernetes\nthree'),
+  ]
+  const out = scratchFolder(t)
+  const { status, stderr } = buildSite(checkoutWith(t, `# Page\n\n${blocks.join('')}`), out)
+  assert.equal(status, 0, stderr)
+  const page = builtPage(out)
+  assert.deepEqual(page.match(/(?<=<label data-title=")[^"]+/g), ['On a host', 'With Ansible'])
+  assert.deepEqual(page.match(/(?<=>)# [^<]+/g), ['# With Ansible, later', '# On Kubernetes'])
+})
+
+test('the manual builds as a site with a landing page and tabs, its search finds a problem code, a setting and a task, and its pages fit the width of a phone', async (t) => {
   const out = scratchFolder(t)
   const github = { GITHUB_SERVER_URL: 'https://git.example', GITHUB_REPOSITORY: 'db/matriarch', GITHUB_SHA: 'abc' }
   const { status, stderr } = buildSite('.', out, github)
@@ -88,9 +106,17 @@ test('the manual builds as a site, its search finds the pages for a problem code
   })
 
   await page.goto(`${root}index.html`, { waitUntil: 'networkidle' })
+  await page.getByRole('columnheader', { name: 'Its price' }).waitFor()
+  await page.locator('.VPHero').getByRole('link', { name: 'Quick start' }).waitFor()
   await page.getByRole('button', { name: 'Search' }).click()
   await page.getByRole('searchbox').fill('wraparound_near')
-  await page.locator(`.results li:first-child a.result[href="${BASE}docs/problems.html#codes"]`).waitFor()
+  await page.locator(`.results li:first-child a.result[href="${BASE}docs/problems.html#wraparound_near"]`).waitFor()
+  for (const setting of ['ttl', 'member_slots_ttl', 'restapi.allowlist']) {
+    await page.getByRole('searchbox').fill(setting)
+    await page
+      .locator(`.results li:nth-child(-n+3) a.result[href="${BASE}docs/configuration.html#${setting}"]`)
+      .waitFor()
+  }
   await page.getByRole('searchbox').fill('recover deleted rows')
   await page.locator(`.results li:first-child a.result[href^="${BASE}docs/backups.html#"]`).click()
   await page.getByRole('heading', { name: /^Backups and point-in-time recovery/ }).waitFor()
@@ -98,6 +124,12 @@ test('the manual builds as a site, its search finds the pages for a problem code
   await page.getByRole('heading', { name: 'Incidents' }).click()
   await page.locator('.VPSidebar').getByRole('link', { name: 'Disaster recovery' }).click()
   await page.getByRole('heading', { name: /^Most hosts are lost/ }).waitFor()
+
+  await page.goto(`${root}docs/operations.html`, { waitUntil: 'networkidle' })
+  const tabs = page.locator('.vp-code-group').first()
+  assert.match(await tabs.locator('pre:visible').innerText(), /^matriarchctl switchover/)
+  await tabs.getByText('On Kubernetes').click()
+  assert.match(await tabs.locator('pre:visible').innerText(), /^kubectl matriarch promote/)
 
   for (const name of ['index', 'docs/troubleshooting', 'docs/backups', 'docs/configuration']) {
     await page.goto(`${root}${name}.html`, { waitUntil: 'networkidle' })
@@ -109,6 +141,22 @@ test('the manual builds as a site, its search finds the pages for a problem code
   const pages = readdirSync('docs').filter((name) => name.endsWith('.md') && name !== 'README.md')
   assert.deepEqual(
     pages.filter((name) => !sidebar.includes(`href="${BASE}docs/${name.replace(/md$/, 'html')}"`)),
+    [],
+  )
+  assert.doesNotMatch(sidebar, /development\/|CONTRIBUTING/)
+  assert.ok(readFileSync(join(out, 'docs/index.html'), 'utf8').includes(`href="${BASE}docs/development/"`))
+
+  const ids = readFileSync(join(out, 'docs/configuration.html'), 'utf8').match(/(?<=<h\d id=")[^"]+/g) ?? []
+  assert.equal(new Set(ids).size, ids.length)
+  const anchors = new Set<string>(ids)
+  const settings = KEYS.map(({ path }) => path.replace(`${DYNAMIC}.`, '')).filter((path) => !isState(path.split('.')))
+  // The keys of etcd, and libpq's keys of the three users, are described once.
+  const spellings = (path: string): readonly string[] => [
+    path.replace(/[<>]/g, '').replace(/^etcd\./, 'etcd3.'),
+    path.replace(/(?<=^postgresql\.authentication\.)\w+/, 'user'),
+  ]
+  assert.deepEqual(
+    settings.filter((path) => !spellings(path).some((id) => anchors.has(id))),
     [],
   )
 })

@@ -27,7 +27,7 @@ export async function copy(from: DebianHost, to: DebianHost, path: string): Prom
 /** Installs a directory that `matriarch init` or `matriarchctl member` has written, and starts the service. */
 export async function start(from: DebianHost, host: DebianHost, directory: string): Promise<void> {
   await copy(from, host, directory)
-  const [, install = ''] = stepOf('docs/operations.md', '## Add a host')
+  const install = stepOf('docs/operations.md', '## Add a host').find((block) => block.startsWith('install')) ?? ''
   const [put, enable] = install.replace('db4/', `${directory}/`).split('\n')
   await host.do(`${put} && ${stepOf(QUICK_START, '4. Check')[0]?.trim()} && ${enable}`)
 }
