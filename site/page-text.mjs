@@ -3,7 +3,7 @@
 /** @param firstSteps the links that the landing page offers as buttons */
 export function pageText(path, text, firstSteps) {
   if (path === 'README.md') return asLandingPage(text, firstSteps)
-  return withTabs(['docs/configuration.md', 'docs/crds.md'].includes(path) ? withSettingEntries(text) : text)
+  return withTabs(/^docs\/(configuration|crds|metrics)\.md$/.test(path) ? withEntries(text) : text)
 }
 
 /** The README's title and first paragraph become the banner, and the rest follows it. */
@@ -34,40 +34,41 @@ const cellsOf = (row) =>
     .slice(1, -1)
     .map((cell) => cell.trim().replaceAll('\\|', '|'))
 
-/** Each setting of a table gets a heading with its whole name, because links and the search lead only to headings. */
-function withSettingEntries(text) {
-  const taken = new Set()
-  let section = ''
-  return text.replace(/^#+ (.*)$|^\| (?:Key|Setting) \|.*\n(?:\|.*\n)+/gm, (found, title) => {
-    if (title !== undefined) {
-      // A chapter that is named like a key lists the keys below it.
-      section = /^[a-z][\w.]*$/.test(title) ? `${title}.` : ''
-      return found
-    }
-    const [head, , ...rows] = found.trimEnd().split('\n').map(cellsOf)
-    const entries = rows.flatMap((cells) => {
-      const names = cells[0].replaceAll('`', '').split(', ')
-      return names.map((name, i) => {
-        // A few keys exist both in the dynamic configuration, which comes first, and in the file.
-        const plain = `${section}${name}`.replace(/[<>]/g, '')
-        const id = taken.has(plain) ? `${plain}-1` : plain
-        taken.add(id)
-        const columns = head.map((label, column) => [label, cells[column]]).slice(1)
-        return entry(
-          id,
-          `${section}${name}`,
-          columns.map(([label, cell]) => [label, label === 'Variable' ? cell.split(', ')[i] : cell]),
-        )
-      })
-    })
+/** Each setting, field or metric of a table gets a heading, because links and the search lead only to headings. */
+function withEntries(text) {
+  const taken = new Set(text.match(/(?<=^#+ ).*/gm))
+  // A few keys exist both in the dynamic configuration, which comes first, and in the file.
+  const freeId = (name) => {
+    const plain = name.replace(/[<>[\]]/g, '')
+    const id = taken.has(plain) ? `${plain}-1` : plain
+    taken.add(id)
+    return id
+  }
+  let chapter = ''
+  return text.replace(/^#+ (.*)$|^\| (?:Key|Setting|Field|Metric) \|.*\n(?:\|.*\n)+/gm, (found, title) => {
+    chapter = title ?? chapter
+    if (title !== undefined) return found
+    const [[kind, ...labels], , ...rows] = found.trimEnd().split('\n').map(cellsOf)
+    // A chapter that is named like a key lists the keys below it. Several CRDs have fields of the same name.
+    const section = kind === 'Key' && !chapter.includes(' ') ? `${chapter}.` : ''
+    const scope = kind === 'Field' ? `${chapter}.` : section
+    const entries = rows.flatMap(([names, ...cells]) =>
+      names
+        .replaceAll('`', '')
+        .split(', ')
+        .map((name, i) => {
+          const columns = Object.fromEntries(labels.map((label, column) => [label, cells[column]]))
+          return entry(freeId(scope + name), section + name, { ...columns, Variable: columns.Variable?.split(', ')[i] })
+        }),
+    )
     return entries.join('\n')
   })
 }
 
-function entry(id, name, columns) {
-  const { Meaning: meaning = '', ...facts } = Object.fromEntries(columns)
-  const shown = Object.entries(facts).flatMap(([label, value]) => (value ? `${label}: ${value}` : []))
+function entry(id, name, { Meaning: meaning, Notes: notes, ...facts }) {
+  const shown = Object.entries(facts).flatMap(([label, value]) => (value ? `${label}:&nbsp;${value}` : []))
   const title = name.replaceAll('<', '&lt;').replaceAll('>', '&gt;')
-  const link = `<a class="header-anchor" href="#${id}" aria-label="Link to this setting"></a>`
-  return `<h4 id="${id}" class="setting" tabindex="-1">${title} ${link}</h4>\n\n${shown.join(' · ')}\n\n${meaning}\n`
+  const link = `<a class="header-anchor" href="#${id}" aria-label="Link to this entry"></a>`
+  const heading = `<h4 id="${id}" class="entry" tabindex="-1">${title} ${link}</h4>`
+  return `${heading}\n\n${shown.join(' · ')}\n\n${meaning ?? notes ?? ''}\n`
 }

@@ -46,7 +46,10 @@ export function cliReference(): string {
     '### Common options\n\nEach command below names those that it takes.\n',
     table(
       ['Option', 'Meaning'],
-      COMMON.toSorted(([a], [b]) => a.localeCompare(b, 'en')).map(([spelling, help]) => [code(spelling), help]),
+      COMMON.toSorted(([a], [b]) => a.localeCompare(b, 'en')).map(([spelling, help]) => [
+        code(spelling),
+        help.replace(/https:\S+/g, code),
+      ]),
     ),
     ...commands.map(commandSection),
     section('## matriarch', AGENT_USAGE),
