@@ -66,7 +66,7 @@ function withEntries(text) {
 }
 
 function entry(id, name, { Meaning: meaning, Notes: notes, ...facts }) {
-  const shown = Object.entries(facts).flatMap(([label, value]) => (value ? `${label}:&nbsp;${value}` : []))
+  const shown = Object.entries(facts).flatMap(([label, value]) => (value ? `${label}: ${value}` : []))
   const title = name.replaceAll('<', '&lt;').replaceAll('>', '&gt;')
   const link = `<a class="header-anchor" href="#${id}" aria-label="Link to this entry"></a>`
   const heading = `<h4 id="${id}" class="entry" tabindex="-1">${title} ${link}</h4>`
