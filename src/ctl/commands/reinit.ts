@@ -41,7 +41,7 @@ export default defineCommand({
       'Ask no questions: also cancel a running action, and give up the last copy of a logical slot',
     ),
     fromLeader: flag('--from-leader', 'Copy from the leader with pg_basebackup, whatever else is configured'),
-    wait: flag('--wait', 'Show the progress, and return when the new copies run'),
+    wait: flag('--wait', 'Show the progress, and return when the replicas run again'),
     waitLimit: withDefault(
       integer('--wait-limit', `With --wait: for so many seconds at most (default ${COPYING_LIMIT_S})`),
       COPYING_LIMIT_S,
