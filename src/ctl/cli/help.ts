@@ -76,7 +76,7 @@ function wrapped(text: string, indent: number): string {
 }
 
 /** The commands by task, in the order of `--help`. What a DBA needs when paged comes first. */
-const TASKS: Readonly<Record<string, readonly string[]>> = {
+export const TASKS: Readonly<Record<string, readonly string[]>> = {
   'Find out what is wrong': ['status', 'why', 'doctor', 'list', 'topology', 'history', 'dashboard', 'report'],
   'Move the primary': ['switchover', 'failover', 'drill'],
   Maintain: ['restart', 'reload', 'pause', 'resume', 'flush', 'reinit', 'upgrade'],
