@@ -6,6 +6,7 @@ import { ArchiveReader, type ReadingHost } from '../../backup/archive-reader.ts'
 import type { Backup, Repository } from '../../backup/core/repository.ts'
 import { soundBackups } from '../../backup/core/sound.ts'
 import type { Histories } from '../../backup/core/timelines.ts'
+import { withoutEarlyArrivals } from '../../backup/core/wal-archive.ts'
 import { lastRestorableMs, type Span, spansTo } from '../../backup/core/window.ts'
 import { type BackupTool, REPOSITORY_QUERY_LIMIT_MS } from '../../backup/tools/port.ts'
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
@@ -30,6 +31,8 @@ interface RestoreRequest {
   readonly followed: Timeline
   /** The cluster's current timeline, which a restore has to reach in order to lose no commit. If it is `null`, `followed` is used instead. */
   readonly present: Timeline | null
+  /** The oldest segment that a running leader has yet to archive. Without a leader, a hole may never be filled. */
+  readonly unarchived: string | undefined
   readonly host: ReadingHost
 }
 
@@ -57,7 +60,7 @@ export async function checkRecoveryWindow(session: Session, wanted: RestoreReque
   if (typeof archive === 'string')
     throw new CtlError(`The recovery window is unknown: ${archive}. To try all the same: --outside-window`)
   // A span is an unbroken run of archived WAL, with the backups that can replay it. One that is `open` reaches the end of the archive.
-  const spans = spansTo(archive, repository.backups, wanted)
+  const spans = spansTo(withoutEarlyArrivals(archive, wanted.unarchived), repository.backups, wanted)
   const span = spans.findLast(({ fromMs }) => atMs === null || fromMs <= atMs)
   const next = spans.find(({ fromMs }) => atMs !== null && fromMs > atMs)
   const resumes = next ? ` The next moment that can be restored is ${printUtcSeconds(next.fromMs)}.` : ''

@@ -174,12 +174,13 @@ export async function planRestore(
   // For a backup from before a major upgrade, `dataDir` is not passed. pgBackRest would find the upgraded database in that directory, and fetch the
   // WAL of the new version.
   const host = { binDir, dataDir: isBeforeUpgrade ? null : (session.config.member?.dataDir ?? null) }
+  const unarchived = live === null ? undefined : group?.view.status.leader?.unarchived
   const wanted = { tool, repository, histories, atMs, present: timelineToReach, host }
   // For a time or the newest state, the recovery window shows from which backups the archived WAL reaches the target.
   const restorable =
     followed === null || given.outsideWindow || point !== null
       ? null
-      : await checkRecoveryWindow(session, { ...wanted, followed })
+      : await checkRecoveryWindow(session, { ...wanted, followed, unarchived })
   const backup = point
     ? backupOfPoint(backups, point, given.backup)
     : ((restorable && backupBefore(restorable.backups, atMs ?? Number.POSITIVE_INFINITY)) ?? backupOnTimeline)
