@@ -22,7 +22,7 @@ import { UpgradeFolder } from '../../postgres/upgrade-folder.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { missingPreloadLibraries } from '../../upgrade/check/server-settings.ts'
 import { logFolderOf } from '../../upgrade/copy/logs.ts'
-import { type Duty, dutyOf } from '../../upgrade/core/in-place/duty.ts'
+import { type Duty, dutyOf, isListSpent } from '../../upgrade/core/in-place/duty.ts'
 import {
   canBeCalledOff,
   type Generation,
@@ -149,9 +149,9 @@ export class InPlaceUpgrade {
     actions.begin(longAction('upgrade'), (signal) => this.#runDuties(signal))
   }
 
-  /** Removes the list of links and its pack once every member runs the new version. A member that is absent then takes a whole copy. */
+  /** Removes the list of links and its pack once no replica needs them and every member runs. */
   async #withdrawSpentOffer({ members }: ClusterView, record: InPlaceRecord | null): Promise<void> {
-    if (record?.phase !== 'finished' || this.#withdrawn === record.new.system) return
+    if (!record || !isListSpent(record) || this.#withdrawn === record.new.system) return
     if (members.some(({ data }) => data.state !== 'running')) return
     this.#withdrawn = record.new.system
     await withdrawOffer(this.#dataDir).catch((error: unknown) => this.#parts.log.warning(errorText(error)))

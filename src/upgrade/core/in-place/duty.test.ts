@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Duty, type DutyFacts, dutyOf } from './duty.ts'
+import { type Duty, type DutyFacts, dutyOf, isListSpent } from './duty.ts'
 import { type InPlacePhase, type InPlaceRecord, inPlaceRecordOf, withInPlaceRecord } from './record.ts'
 
 const RECORD: InPlaceRecord = {
@@ -69,4 +69,12 @@ test('an upgrade record is read as it was written, and is ignored if the new sys
   assert.deepEqual(inPlaceRecordOf(withInPlaceRecord({}, RECORD)), RECORD)
   for (const system of [null, 'old'])
     assert.equal(inPlaceRecordOf(withInPlaceRecord({}, { ...RECORD, new: { ...RECORD.new, system } })), null)
+})
+
+test('the list of links is kept until the upgrade is finished and each replica has noted its way', () => {
+  const replicas = { db3: { way: 'linked', why: '', at: 1 } } as const
+  assert.equal(isListSpent({ ...RECORD, phase: 'finished', replicas }), true)
+  assert.equal(isListSpent({ ...RECORD, phase: 'upgraded', replicas }), false)
+  assert.equal(isListSpent({ ...RECORD, phase: 'finished', replicas, ready: ['db2', 'db3'] }), false)
+  assert.equal(isListSpent({ ...RECORD, phase: 'finished' }), false)
 })

@@ -97,3 +97,11 @@ function dutyAfterVersionChange(facts: DutyFacts, record: InPlaceRecord): Duty {
   // After a rollback the former leader's data hold the commits made on the new version, so they are kept.
   return { kind: name === record.leader ? 'put data aside' : 'delete data' }
 }
+
+/**
+ * Whether each replica has noted its way, and so has no more use for the list of links. The member keys cannot tell: a replica has none while its
+ * agent restarts, and the operator replaces the kept replica's pod just after `finish`.
+ */
+export function isListSpent({ phase, ready, replicas = {} }: InPlaceRecord): boolean {
+  return phase === 'finished' && ready.every((name) => Object.hasOwn(replicas, name))
+}
