@@ -1,4 +1,4 @@
-// Writes large.md from the recorded runs.
+// Writes the page of results from the recorded runs.
 import { median, seconds, valuesOf } from '../rows.ts'
 import { CHANGED_SHARE } from './backups.ts'
 import { backlogMb, MB } from './data.ts'

@@ -128,8 +128,8 @@ story('a package upgrade restarts the agents, and every PostgreSQL keeps running
   const [servers, agents] = [await ofEach(SERVER), await ofEach(AGENT)]
   for (const host of hosts.all) {
     await host.do('cat > new.deb', readFileSync(deb))
-    await until('fast failover is armed', HEAL_MS, async () => {
-      assert.match((await host.tryTo('matriarchctl status')).output, /fast\s+failover\s+is\s+armed/)
+    await until('fast failover is active', HEAL_MS, async () => {
+      assert.match((await host.tryTo('matriarchctl status')).output, /fast\s+failover\s+is\s+active/)
       return true
     })
     await host.do('dpkg -i new.deb')

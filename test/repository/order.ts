@@ -58,7 +58,7 @@ const BELOW_OPERATIONS: readonly Place[] = [
   ['unfinished-work.ts', 'marked-data.ts', 'upgrade-folder.ts'],
   'context.ts',
   'data-change',
-  ['wal', 'lifecycle/passed-timelines.ts'],
+  'wal',
   'data-directory.ts',
   'former-primary',
   // The running server.

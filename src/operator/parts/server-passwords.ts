@@ -32,7 +32,7 @@ export interface PasswordTask {
   readonly isEdited: boolean
   /**
    * Whether the agent may be asked to overwrite the superuser's password. That needs evidence that the database has other passwords than the members
-   * use (core/databases/password-evidence.ts).
+   * use.
    */
   readonly mayRepair: boolean
   /** Whether the replicas are refused by the leader, because of the replication user's password. */

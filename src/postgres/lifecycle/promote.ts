@@ -6,7 +6,7 @@ import { peekClusterState, readControlData } from '../control-data.ts'
 import { dataDirectoryModes, errorText, exists } from '../files.ts'
 import { forgetFormerPrimary } from '../former-primary/prepare-standby.ts'
 import { signalProcess } from '../processes/process-table.ts'
-import { skipTimelines } from './passed-timelines.ts'
+import { skipTimelines } from '../wal/passed-timelines.ts'
 import { removePromotionMarker, writePromotionMarker } from './promotion-note.ts'
 import type { LifecycleParts } from './start.ts'
 

@@ -27,10 +27,10 @@ import { StartLog } from '../server-log/start-log.ts'
 import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import type { CallbackRunner } from '../tools/callbacks.ts'
 import { commandWords } from '../tools/shell-words.ts'
+import { removeTrailingPlaceholders } from '../wal/passed-timelines.ts'
 import { moveWalToWalDir } from '../wal/wal-place.ts'
 import { removeEmptyLockFiles } from './empty-lock-files.ts'
 import type { Launch } from './launch.ts'
-import { removeTrailingPlaceholders } from './passed-timelines.ts'
 import { removePromotionMarker } from './promotion-note.ts'
 
 /** What the agent needs to start, stop and promote the server. */

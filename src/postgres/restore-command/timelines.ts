@@ -21,10 +21,10 @@ import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import type { Context } from '../context.ts'
 import { errorText, exists } from '../files.ts'
-import { placeholderHistoryFiles } from '../lifecycle/passed-timelines.ts'
 import { valueOf } from '../parameters.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { archiveStatusPath } from '../wal/archive.ts'
+import { placeholderHistoryFiles } from '../wal/passed-timelines.ts'
 import { type FetchParts, fetchFromArchive } from './fetch.ts'
 
 export interface TimelineParts extends FetchParts, Pick<Context, 'settings' | 'log' | 'problems'> {

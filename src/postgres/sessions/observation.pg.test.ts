@@ -7,7 +7,7 @@ import { freePorts } from '../../../test/support/real.ts'
 import { runStatement, serverOf, type TestServer } from '../../../test/support/server.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { skipTimelines } from '../lifecycle/passed-timelines.ts'
+import { skipTimelines } from '../wal/passed-timelines.ts'
 
 const never = new AbortController().signal
 const START = { timeoutMs: null, callback: false } as const

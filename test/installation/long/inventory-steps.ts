@@ -63,9 +63,9 @@ export async function assertReporting(lab: PlaybookLab): Promise<void> {
   assert.match(config, /^synchronous_mode_strict: true\nsynchronous_node_count: 1$/m)
   const sender = "SELECT state, sync_state FROM pg_stat_replication WHERE application_name = 'db4'"
   assert.equal(await leader.do(`cd /; runuser -u postgres -- psql -XAtc "${sender}"`), 'streaming|async\n')
-  const armed = await until('fast failover is armed with two voters', HEAL_MS, async () => {
+  const armed = await until('fast failover is active with two voters', HEAL_MS, async () => {
     const lines = await leader.do("journalctl -u matriarch -o cat | grep 'Fast failover is' | tail -n 1")
-    return /is armed.*db\d.*db\d/.test(lines) && lines
+    return /is active.*db\d.*db\d/.test(lines) && lines
   })
   assert.doesNotMatch(armed, /db4/)
   for (const command of ['status', 'doctor']) {

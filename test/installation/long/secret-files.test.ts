@@ -95,8 +95,8 @@ async function commits(): Promise<void> {
 /** Waits until the members accept each other and the router, and the guard has logged in at both standbys. */
 async function assertUnharmed(): Promise<void> {
   const leader = await primary()
-  await until('fast failover is armed', HEAL_MS, async () => {
-    assert.match((await leader.tryTo('matriarchctl status')).output, /fast\s+failover\s+is\s+armed/)
+  await until('fast failover is active', HEAL_MS, async () => {
+    assert.match((await leader.tryTo('matriarchctl status')).output, /fast\s+failover\s+is\s+active/)
     return (await leader.do('pgrep -xc psql')) === '2\n'
   })
   await commits()

@@ -57,8 +57,8 @@ async function losesNothing(
 ): Promise<Server> {
   const primary = await protectedPrimary(servers, servers.length - 1)
   if (isFast)
-    await oneOf('fast failover is armed', [primary], async ({ owner }) =>
-      /fast\s+failover\s+is\s+armed/.test(await owner('matriarchctl status')),
+    await oneOf('fast failover is active', [primary], async ({ owner }) =>
+      /fast\s+failover\s+is\s+active/.test(await owner('matriarchctl status')),
     )
   else await hasten(primary)
   await sql(
