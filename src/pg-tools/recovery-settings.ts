@@ -2,7 +2,7 @@ import type { BackupToolName } from '../cluster/settings/backup-plan.ts'
 import { printTimestamp, utcTimestamp } from '../cluster/text/timestamp.ts'
 
 /** The exit status for a file that the archive does not have. */
-const NO_SUCH_WAL: Readonly<Record<BackupToolName, number>> = { pgbackrest: 1, 'wal-g': 74 }
+export const NO_SUCH_WAL: Readonly<Record<BackupToolName, number>> = { pgbackrest: 1, 'wal-g': 74 }
 
 /** Prints a time in the form that `recovery_target_time` takes. */
 export function recoveryTime(atMs: number): string {

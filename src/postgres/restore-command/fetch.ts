@@ -23,7 +23,7 @@ interface FetchRequest {
 /** `absent` does not prove that the archive lacks the file, because most commands give the same answer during an outage. */
 export type Fetched<T> =
   | { readonly kind: 'delivered'; readonly value: T }
-  | { readonly kind: 'absent' }
+  | { readonly kind: 'absent'; readonly code: number; readonly output: string }
   | { readonly kind: 'broken'; readonly reason: string }
 
 /**
@@ -45,7 +45,7 @@ export async function fetchFromArchive<T>(
   await mkdir(scratch, { mode: 0o700 })
   try {
     const argv = inDataDirectory(dataDir, expandWalCommand(unwrapRestoreCommand(command), folder, name))
-    const { code, failure } = await withBudget(clock, LIMIT_MS, signal, (budget) =>
+    const { code, failure, stdout, stderr } = await withBudget(clock, LIMIT_MS, signal, (budget) =>
       commands.run(argv, { killsTree: true, signal: budget.signal }),
     )
     if (failure === 'cancelled')
@@ -53,7 +53,8 @@ export async function fetchFromArchive<T>(
     if (code === null || code > NOT_FOUND_CODE_MAX)
       return { kind: 'broken', reason: `restore_command has failed (${failure ?? `exit code ${code}`})` }
     const path = join(scratch, name)
-    return code === 0 && (await exists(path)) ? { kind: 'delivered', value: await read(path) } : { kind: 'absent' }
+    if (code === 0 && (await exists(path))) return { kind: 'delivered', value: await read(path) }
+    return { kind: 'absent', code, output: stdout + stderr }
   } finally {
     await rm(scratch, { recursive: true, force: true })
   }

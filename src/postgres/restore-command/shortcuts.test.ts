@@ -23,9 +23,11 @@ async function standby(t: TestContext) {
   t.after(() => rm(dataDir, { recursive: true }))
   for (const folder of ['base', 'pg_wal', 'archive']) await mkdir(join(dataDir, folder))
   await writeFile(join(dataDir, 'archive-guard'), '')
+  // Like pgBackRest, this answers a missing file with exit code 1 and no output.
+  await writeFile(join(dataDir, 'pgbackrest'), '[ -e archive/$2 ] && cp archive/$2 $3')
   const now = {
     ms: 0,
-    command: `sh ${dataDir}/archive-guard && cp archive/%f %p`,
+    command: `sh ${dataDir}/archive-guard && sh pgbackrest archive-get %f %p`,
     timeoutMs: 3000,
     role: 'replica' as Role,
     need: 'beside a leader' as ArchiveNeed,
@@ -126,6 +128,28 @@ test('a promotion skips the archive only once that is known to lack its timeline
     assert.equal(await judge(), 'none')
     await answered
     assert.equal(await judge(), expected, `${archived}, ${need}`)
+  }
+})
+
+test('a promotion takes no failure of the repository for a missing file', async (t) => {
+  const [pgBackRest, walG] = [' # pgbackrest archive-get %f %p', ' # /scripts/restore_command.sh %f %p']
+  const cases = [
+    [`exit 1${pgBackRest}`, 'skip'],
+    [`exit 103${pgBackRest}`, 'none'],
+    [`exit 74${pgBackRest}`, 'none'],
+    [`exit 0${pgBackRest}`, 'none'],
+    [`echo WARN: repo2 && exit 1${pgBackRest}`, 'none'],
+    [`echo ERROR: in the guard >&2 && exit 1${pgBackRest}`, 'none'],
+    [`echo ERROR: does not exist >&2 && exit 74${walG}`, 'skip'],
+    [`exit 1${walG}`, 'none'],
+  ] as const
+  for (const [tool, expected] of cases) {
+    const { now, shortcuts, judge, answers } = await standby(t)
+    Object.assign(now, { need: 'nothing', command: now.command.replace(/&& .*/, () => `&& ${tool}`) })
+    const answered = answers(2)
+    shortcuts.expectPromotion(timeline(2), SEGMENT)
+    await answered
+    assert.equal(await judge(), expected, tool)
   }
 })
 

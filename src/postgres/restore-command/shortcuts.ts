@@ -9,7 +9,7 @@
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { historyFileName, type Timeline } from '../../cluster/wal/timeline.ts'
 import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
-import { isManagedCommand } from '../../pg-tools/managed-command.ts'
+import { isManagedCommand, provesAbsence } from '../../pg-tools/managed-command.ts'
 import type { ArchiveFacts, ArchiveNeed } from '../../ports/archive-watch.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import type { Context } from '../context.ts'
@@ -60,7 +60,8 @@ export class Shortcuts {
     const command = this.#command
     if (command === null) return false
     const request = { command, name, caller: 'promotion' }
-    return (await fetchFromArchive(this.#parts, request, exists, this.#parts.server.watchSignal)).kind === 'absent'
+    const fetched = await fetchFromArchive(this.#parts, request, exists, this.#parts.server.watchSignal)
+    return fetched.kind === 'absent' && provesAbsence(command, fetched.code, fetched.output)
   }
 
   expectSwitchover(timeline: Timeline): void {
