@@ -116,6 +116,9 @@ before(async () => {
   await stop(standby)
   await fs.appendFile(join(standby.dataDir, rewrittenFile), Buffer.alloc(2 * PAGE))
   await fs.rm(join(standby.dataDir, `${ordersFile}_fsm`))
+  // Some administrators keep temporary files on another disk.
+  await fs.rm(join(leader.dataDir, 'base/pgsql_tmp'), { recursive: true, force: true })
+  await fs.symlink(leader.socketDir, join(leader.dataDir, 'base/pgsql_tmp'))
   old = await surveyOldCluster(leader.dataDir, control, signal)
   upgraded = join(leader.root, 'new')
   await run(NEWER.binDir, 'initdb', '-D', upgraded, '-U', 'postgres', '-E', 'UTF8', '--locale=C', '-kN')

@@ -52,7 +52,7 @@ test('only an unchanged file of the old cluster is linked, and of an unlogged ta
 test("a standby gets neither the leader's configuration, nor its slots, statistics and markers", () => {
   const needed = 'PG_VERSION global/pg_filenode.map pg_replslot pg_wal/archive_status pg_logical/replorigin_checkpoint'
   const others = `pg_hba.conf postgresql.auto.conf postmaster.opts matriarch.copy pg_upgrade_output.d pg_replslot/cdc
-    pg_stat/pgstat.stat pg_wal/archive_status/000000010000000000000003.ready`
+    base/pgsql_tmp base/pgsql_tmp/pgsql_tmp1.0 pg_stat/pgstat.stat pg_wal/archive_status/000000010000000000000003.ready`
   assert.deepEqual(`${needed} ${others}`.split(/\s+/).filter(isPartOfCluster), needed.split(' '))
 })
 

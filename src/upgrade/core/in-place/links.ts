@@ -21,8 +21,8 @@ const CHEAP_WAL_BYTES = 2 ** 30
 /** What makes up a cluster. Configuration, logs and markers are not in it, because each member keeps its own. No part of a path can be `..`. */
 const CLUSTER_PATH =
   /^(?:PG_VERSION|(?:base|global|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact))(?:\/\w[\w.]*)*)$/
-/** The content of these folders describes the leader's server, and not the data. */
-const LEADERS_OWN = /^(?:pg_replslot|pg_stat|pg_stat_tmp|pg_wal\/(?:archive_status|summaries))\//
+/** The content of these folders describes the leader's server, and not the data. That of temporary files may even be a link to another disk. */
+const LEADERS_OWN = /^(?:pg_replslot|pg_stat|pg_stat_tmp|pg_wal\/(?:archive_status|summaries))\/|^base\/pgsql_tmp/
 /** Captures the relation, the fork and the segment. */
 const RELATION_FILE = /^(base\/\d+\/\d+)(_fsm|_vm|_init)?(\.\d+)?$/
 
