@@ -34,6 +34,7 @@ async function standby(t: TestContext) {
     leader: 'a',
     timeline: 1,
     isStreaming: false,
+    hasBegunReplay: true,
   }
   const config = (): Config => ({ postgresql: { dataDir } }) as Config
   const parts = {
@@ -74,7 +75,7 @@ async function standby(t: TestContext) {
     judge: (afterMs = 0, isCalling = false) => {
       now.ms += afterMs
       const [need, isStreaming] = [async () => now.need, async () => now.isStreaming]
-      return shortcuts.judge(facts, { startup, isCalling, need, isStreaming })
+      return shortcuts.judge(facts, { startup, isCalling, need, isStreaming, hasBegunReplay: () => now.hasBegunReplay })
     },
   }
 }
@@ -110,6 +111,17 @@ test('a standby that lacks more than one history file gets them from the archive
   assert.equal(await judge(), 'none')
   await put('pg_wal/00000003.history')
   assert.equal(await judge(), 'skip')
+})
+
+test("a standby that starts without the leader's history file asks the archive for it before it replays", async (t) => {
+  const { now, judge, put } = await standby(t)
+  Object.assign(now, { timeline: 2, hasBegunReplay: false })
+  assert.deepEqual([await judge(), await judge(0, true)], ['none', 'none'])
+  now.hasBegunReplay = true
+  assert.equal(await judge(0, true), 'skip')
+  now.hasBegunReplay = false
+  await put('pg_wal/00000002.history')
+  assert.equal(await judge(0, true), 'skip')
 })
 
 test('a promotion skips the archive only once that is known to lack its timeline and its last segment', async (t) => {

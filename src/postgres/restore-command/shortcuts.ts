@@ -30,6 +30,7 @@ export interface ShortcutParts extends FetchParts, Pick<Context, 'settings'> {
 interface Standby {
   readonly startup: ProcessIdentity
   readonly isCalling: boolean
+  readonly hasBegunReplay: () => boolean
   readonly need: () => Promise<ArchiveNeed>
   readonly isStreaming: () => Promise<boolean>
 }
@@ -104,7 +105,7 @@ export class Shortcuts {
   }
 
   /** Identifies what this startup process could stream from, or returns `null` if it has to try the archive first. */
-  async #source(facts: ArchiveFacts, { startup, need, isCalling }: Standby): Promise<string | null> {
+  async #source(facts: ArchiveFacts, { startup, need, isCalling, hasBegunReplay }: Standby): Promise<string | null> {
     const cluster = facts.timelines()
     if (this.#command === null || typeof cluster === 'string' || facts.need() !== 'beside a leader') return null
     const source = `${identityText(startup)} ${facts.leader()} ${cluster.current}`
@@ -112,7 +113,8 @@ export class Shortcuts {
     if (source === this.#streamFirst.source && !isCalling) return source
     const newest = (await historyFiles(walFolder(this.#parts.config().postgresql.dataDir))).at(-1)
     const isSafe =
-      knowsHistory(Number.parseInt(newest ?? '1', 16), cluster.current) && (await need()) === 'beside a leader'
+      knowsHistory(Number.parseInt(newest ?? '1', 16), cluster.current, hasBegunReplay()) &&
+      (await need()) === 'beside a leader'
     return isSafe ? source : null
   }
 }

@@ -44,8 +44,10 @@ export function afterTry({ source }: StreamFirstState, isStreaming: boolean): St
 /**
  * Whether PostgreSQL may do without the archive's history files. It looks for them in ascending order and follows the last that it finds. If more than
  * one is missing, a skip that begins during that search could leave it on the foreign timeline of an ID that the cluster has passed over.
+ * At a start none may be missing: PostgreSQL chooses its timeline before it replays, and would replay `pg_wal` past the
+ * fork. Later it looks for a new timeline only when it has replayed all that it has.
  * @param newest the newest history file in `pg_wal`
  */
-export function knowsHistory(newest: number, clusterTimeline: number): boolean {
-  return newest >= clusterTimeline - 1
+export function knowsHistory(newest: number, clusterTimeline: number, hasBegunReplay: boolean): boolean {
+  return newest >= clusterTimeline - (hasBegunReplay ? 1 : 0)
 }

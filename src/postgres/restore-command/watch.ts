@@ -154,6 +154,7 @@ export class RestoreWatch {
     const shortcut = await this.shortcuts.judge(this.#facts, {
       startup,
       isCalling: call !== null,
+      hasBegunReplay: () => replayingSegmentOf(startup) !== null,
       need: () => this.#archiveNeed(call),
       isStreaming: () => this.#isStreaming(signal),
     })
