@@ -276,7 +276,7 @@ export const SETTINGS = /* @__PURE__ */ pureTable(() => ({
   }),
   synchronous_default: optional(SYNC_DEFAULT, {
     meaning:
-      'Set with the default `synchronous_mode`, in a `new` or a `converted` cluster. It becomes `chosen` when you name or remove the mode. Without a mode, `requested` asks for a conversion, and `adopted` for a strict mode in place of `synchronous_standby_names` once a member streams.',
+      'Matriarch keeps here whether you have named `synchronous_mode` (`chosen`), or it is the default. Leave it as it is.',
     isOurs: true,
   }),
   strict_mode_suspended: setting(BOOLEAN, false, {

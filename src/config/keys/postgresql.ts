@@ -66,7 +66,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
       { otherwise: 'the address of this host', check: address, mandatory: true, env: 'text' },
     ],
     proxy_address: [
-      'Address and port of a pooler before it, published as `proxy_url`.',
+      'Address and port of a pooler in front of this PostgreSQL, published as `proxy_url`.',
       { check: address, env: 'text' },
     ],
     data_dir: [

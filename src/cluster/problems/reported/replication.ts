@@ -29,7 +29,7 @@ export const REPLICATION = {
   ),
   sync_not_enforced: worded({
     meaning:
-      'A [busy checkpointer](replication-modes.md#a-busy-checkpointer) delays synchronous commits or a promotion.',
+      'A [busy checkpointer](replication-modes.md#a-busy-checkpointer) keeps commits from waiting for a standby. On a primary they have one copy meanwhile, and on a standby a promotion waits.',
     remedy:
       'It ends with the running checkpoint or restartpoint. To let a waiting promotion go ahead with one copy, run `matriarchctl edit-config -s synchronous_mode_strict=false -s primary_start_timeout=0`, and restore both afterwards.',
   }),
