@@ -59,7 +59,7 @@ export class AgentRaftHost implements RaftHost {
     if (!measured) return MEASURING
     this.#measuring = null
     if (measured instanceof Error) return measured.message
-    return elapsedMs(measured.at, clock.now()) > FRESH_MS ? MEASURING : (measured.report as unknown as Json)
+    return elapsedMs(measured.at, clock.now()) > FRESH_MS ? MEASURING : measured.report
   }
 
   /**

@@ -1,4 +1,3 @@
-import type { Json } from '../../src/cluster/text/json.ts'
 import { readState } from '../../src/diagnostics/status/reading/read-state.ts'
 import type { ClusterState } from '../../src/diagnostics/status/state.ts'
 import type { Member } from '../harness/member.ts'
@@ -50,7 +49,7 @@ export class ClaimKeeper {
     while (!this.#stop.signal.aborted) {
       const askedAt = now()
       const answer = await member.rest('GET', '/dashboard/state', undefined, ANSWER_LIMIT_MS)
-      const state = readState(answer?.json as Json | undefined)
+      const state = readState(answer?.json)
       if (state) {
         const { verdict, problems } = state
         this.claims.push({ teller: member.name, askedAt, answeredAt: now(), ...verdict, problems, state })

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { CompanyCa } from '../../../test/support/company-ca.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { unfinishedRotation } from '../../config/tls/ca-rotation.ts'
 import {
   answerCertificates,
@@ -170,7 +169,7 @@ test('a CA rotation also replaces the certificates of a witness, which it reache
     ...world.raft,
     ask: async (_address, request) => ({
       kind: 'answer',
-      body: await answerCertificates(witness, { ...request } as JsonObject, NOW_MS),
+      body: await answerCertificates(witness, { ...request }, NOW_MS),
     }),
   }
   const { code, err, out } = await run('certificates', 'rotate-ca', '--ca', at('new'), '--force')

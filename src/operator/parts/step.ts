@@ -3,7 +3,6 @@ import { defectsBeyond, isDefect } from '../../cluster/reports/fitness.ts'
 import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
 import { isStatusUnknown } from '../../cluster/switchover-check.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
-import type { Json } from '../../cluster/text/json.ts'
 import { awaitLateSwitchover, type Leadership } from '../../ports/late-switchover.ts'
 import { type Reference, referenceTo } from '../core/kubernetes.ts'
 import { statefulSetOf } from '../core/names.ts'
@@ -99,7 +98,7 @@ async function requireFit(
       .get(name)
       ?.checkup({ signal, timeoutMs: CHECKUP_MS })
       .catch(() => null)
-    return answer?.checkup ? parseProblems(answer.checkup['problems'] as Json) : null
+    return answer?.checkup ? parseProblems(answer.checkup['problems']) : null
   }
   const own = (await problemsOf(to)) ?? []
   const leaders = own.some(isDefect) ? await problemsOf(from) : null

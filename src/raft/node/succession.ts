@@ -10,7 +10,7 @@
  * successor.
  */
 import { join } from 'node:path'
-import { type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { readTextIfExists } from '../../files/read.ts'
 import { type Budget, type Clock, nextTick, withBudget } from '../../ports/clock.ts'
@@ -146,7 +146,7 @@ export class Succession {
   answer(body: JsonObject): Promise<JsonObject> | null {
     switch (typeof body['do'] === 'string' ? body['do'] : '') {
       case 'successor':
-        return Promise.resolve({ successor: this.#successorToReport as Json })
+        return Promise.resolve({ successor: this.#successorToReport })
       case 'survey':
         return this.#survey() as Promise<unknown> as Promise<JsonObject>
       case 'refound':
