@@ -4187,7 +4187,7 @@ components:
               description: At most 100, the longest transactions first
               items:
                 type: object
-                required: [pid, database, user, application, client, state, forMs, transactionMs, waitsFor, blockedBy, query, cpu, memoryBytes, readBytesPerSecond, writtenBytesPerSecond]
+                required: [pid, database, user, application, client, state, forMs, transactionMs, waitsFor, blockedBy, query, isQueryCut, cpu, memoryBytes, readBytesPerSecond, writtenBytesPerSecond]
                 properties:
                   pid: {type: integer}
                   database: {type: string}
@@ -4200,6 +4200,7 @@ components:
                   waitsFor: {type: [string, 'null']}
                   blockedBy: {type: array, items: {type: integer}}
                   query: {type: [string, 'null'], description: 'The beginning, with passwords blanked out'}
+                  isQueryCut: {type: boolean}
                   cpu: {type: [number, 'null'], description: Share of one processor}
                   memoryBytes: {type: [integer, 'null'], description: Without shared memory}
                   readBytesPerSecond: {type: [integer, 'null'], description: 'From the disk, not from the page cache'}

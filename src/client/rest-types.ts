@@ -279,6 +279,7 @@ export interface Activity {
       readonly blockedBy: readonly number[]
       /** The beginning, with passwords blanked out */
       readonly query: string | null
+      readonly isQueryCut: boolean
       /** Share of one processor */
       readonly cpu: number | null
       /** Without shared memory */

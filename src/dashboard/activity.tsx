@@ -143,7 +143,7 @@ function ActivityDetails({
 
 function Row({ row }: { readonly row: TreeEntry<Session> }) {
   const { item: session, depth, below } = row
-  const { pid, database, user, application, client, query } = session
+  const { pid, database, user, application, client, query, isQueryCut } = session
   const command = terminateCommand(row)
   return (
     <tr class={isBusy(session) ? 'busy' : undefined}>
@@ -159,7 +159,13 @@ function Row({ row }: { readonly row: TreeEntry<Session> }) {
           {application === '' ? '' : `, ${application}`}
           {client === '' ? '' : ` at ${client}`}
         </small>
-        {query !== null && query !== '' && <small class="query">{query}</small>}
+        {query && <small class="query">{isQueryCut ? `${query}…` : query}</small>}
+        {query && isQueryCut && (
+          <small>
+            The agent has cut this query. PostgreSQL keeps it up to track_activity_query_size:{' '}
+            <code>SELECT query FROM pg_stat_activity WHERE pid = {pid}</code>
+          </small>
+        )}
         {command !== null && (
           <>
             To terminate it: <code>{command}</code>

@@ -72,7 +72,7 @@ export function History({ model, state }: { readonly model: Model; readonly stat
 }
 
 function isIncident({ kind }: Incident): boolean {
-  return kind !== 'start' && kind !== 'refusal'
+  return !['start', 'refusal', 'pause', 'resume'].includes(kind)
 }
 
 /** Chooses the initial time range. It is the last hour, or less if a shorter range includes the last incident or nothing older is known. */

@@ -27,7 +27,7 @@ let isReading = false
 export async function followJournals(): Promise<void> {
   const { state, areDetailsHidden } = currentModel()
   if (!state || isReading) return
-  const summary = `${areDetailsHidden} ${state.verdict.code} ${state.lockOwner} ${state.members.map((one) => one.state).join()}`
+  const summary = `${areDetailsHidden} ${state.verdict.code} ${state.lockOwner} ${state.settings.paused} ${state.members.map((one) => one.state).join()}`
   if (summary !== lastSummary) changedAt = Date.now()
   lastSummary = summary
   if (Date.now() - readAt < (Date.now() - changedAt < SETTLING_MS ? WHILE_SETTLING_MS : AGAIN_MS)) return

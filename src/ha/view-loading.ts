@@ -105,7 +105,11 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
       ttlMs: memory.settings.ttlMs,
       ...(isShutDown(view, before.lastLeaderView, before.owner) ? { wasShutDown: true } : {}),
     })
+  const wasPaused = memory.settings.paused
   learnSettings(ha, view)
+  // The first read cannot tell when a pause began or ended.
+  if (before.owner !== undefined && memory.settings.paused !== wasPaused)
+    journalSeen(ha, 'pause', { isPaused: !wasPaused })
   return view
 }
 

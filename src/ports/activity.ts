@@ -142,6 +142,8 @@ export const Session = s.lazy(() =>
     blockedBy: s.listOf(s.number),
     /** The beginning of the current or last query, with passwords masked. `null` if the caller may not see queries. */
     query: s.orNull(text),
+    /** `pg_stat_activity` has more of the query. */
+    isQueryCut: s.flag,
     ...USE,
   }),
 )

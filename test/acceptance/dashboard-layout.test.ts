@@ -1,23 +1,17 @@
 /** Tests the dashboard page with fixed cluster states. It needs Chromium and `dist/`, but no cluster. */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
-import { type Browser, chromium, type Page } from 'playwright-core'
+import type { Browser, Page } from 'playwright-core'
 import { fakeAgent, statusOf } from '../../src/api/testing/fake-agent.ts'
 import { withServer } from '../../src/api/testing/wire.ts'
-
-const executablePath = ['chromium', 'chromium-browser', 'google-chrome']
-  .map((name) => spawnSync('which', [name], { encoding: 'utf8' }).stdout.trim())
-  .find((path) => path !== '')
-const skip = executablePath === undefined ? 'there is no Chromium here' : false
+import { launchBrowser, skip } from './browser.ts'
 
 let browser: Browser
 before(async () => {
-  if (executablePath)
-    browser = await chromium.launch({ executablePath, args: ['--no-sandbox', '--disable-dev-shm-usage'] })
+  if (!skip) browser = await launchBrowser()
 })
 after(() => browser?.close())
 
@@ -36,7 +30,8 @@ const member = (name: string, more: object = {}): object => ({
 })
 const LEADER = member('db1', { role: 'leader', state: 'running', isLeader: true, upstream: null, takeover: null })
 
-async function opened(changes: object, width = 1280): Promise<Page> {
+/** @param answers the documents that the member serves besides its state, by path */
+async function opened(changes: object, width = 1280, answers: Readonly<Record<string, object>> = {}): Promise<Page> {
   const state = {
     at: Date.now(),
     teller: 'db1',
@@ -54,7 +49,8 @@ async function opened(changes: object, width = 1280): Promise<Page> {
   await page.route('**/*', (route) => {
     const { pathname } = new URL(route.request().url())
     if (pathname === '/dashboard') return route.fulfill({ contentType: 'text/html', body: html })
-    return pathname === '/dashboard/state' ? route.fulfill({ json: state }) : route.abort()
+    const json = pathname === '/dashboard/state' ? state : answers[pathname]
+    return json ? route.fulfill({ json }) : route.abort()
   })
   await page.goto('http://127.0.0.1:1/dashboard')
   await page.getByRole('heading', { name: 'To do' }).waitFor()
@@ -239,5 +235,32 @@ test('a menu closes when it is left, and a running action cannot be cancelled bu
   await dialog.waitFor({ state: 'hidden' })
   answers.emit('due')
   await dialog.getByText('restart failed').waitFor()
+  await page.close()
+})
+
+test('a failover stays the last incident after a stall that has ended, and a pause and a resume are listed', {
+  skip,
+}, async () => {
+  const steps = [
+    [600, 'saw', 'leader', { from: 'db2', to: null, ttlMs: 20_000 }],
+    [599, 'asked', 'acquire lock', { answer: 'done' }],
+    [300, 'saw', 'stall began', { cause: 'disk_stalled', forMs: 4000 }],
+    [290, 'saw', 'stall ended', { cause: 'disk_stalled', forMs: 14_000 }],
+    [200, 'saw', 'pause', { isPaused: true }],
+    [100, 'saw', 'pause', { isPaused: false }],
+  ] as const
+  const records = steps.map(([secondsAgo, kind, what, detail], number) => {
+    const at = Date.now() - secondsAgo * 1000
+    return { number, at, rule: 'leader-with-lock', entries: [{ at, kind, what, detail }] }
+  })
+  const page = await opened({ members: [LEADER] }, 1280, { '/dashboard/journal': { records } })
+  const last = page.getByRole('region', { name: 'Last incident' })
+  assert.match(await last.locator('b').innerText(), /^Failover at .*: db2 -> db1$/)
+  await last.getByText('3 more in the last 24 hours').click()
+  const listed = await last.locator('details details summary').allInnerTexts()
+  assert.deepEqual(
+    listed.map((title) => title.replace(/ at [\d-]+ [\d:]{8}/, '')),
+    ['Resume', 'Pause', 'Stall: db1'],
+  )
   await page.close()
 })

@@ -1,29 +1,23 @@
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
-import { type Browser, chromium, type Page } from 'playwright-core'
+import type { Browser, Page } from 'playwright-core'
 import { Cluster } from '../harness/cluster.ts'
 import type { Member } from '../harness/member.ts'
 import { story, withLogs } from '../support/story.ts'
+import { launchBrowser, skip } from './browser.ts'
 
 const LIMIT_MS = 60_000
 const PHONE = { width: 360, height: 740 }
 const OPERATOR = { username: 'operator', password: 'ümlaut:42' }
 
-const program = ['chromium', 'chromium-browser', 'google-chrome'].find(
-  (name) => spawnSync(name, ['--version']).status === 0,
-)
-const skip = program === undefined ? 'there is no Chromium here' : false
-
 let browser: Browser
 let cluster: Cluster
 
 before(async () => {
-  if (program === undefined) return
-  const executablePath = spawnSync('which', [program], { encoding: 'utf8' }).stdout.trim()
-  browser = await chromium.launch({ executablePath, args: ['--no-sandbox', '--disable-dev-shm-usage'] })
+  if (skip) return
+  browser = await launchBrowser()
   cluster = await Cluster.create({
     checkout: process.cwd(),
     scope: 'shown',
@@ -147,7 +141,7 @@ shown(
 )
 
 shown(
-  'after a login the dashboard shows which session blocks which, and shows HTML in a query as plain text',
+  'after a login the dashboard shows which session blocks which, shows HTML in a query as plain text, and marks a query that is cut',
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     await leader.sql('CREATE TABLE wanted (id int)')
@@ -160,9 +154,12 @@ shown(
     await page.getByLabel('Password').fill(OPERATOR.password)
     await page.keyboard.press('Enter')
     await page.getByText(bad).waitFor()
-    const waiting = leader.sql('DROP TABLE wanted').catch(() => null)
+    const waiting = leader.sql(`DROP TABLE wanted -- ${'long '.repeat(100)}end`).catch(() => null)
     await page.getByText('blocks 1').waitFor()
     await page.getByText(/^waits for \d+ \(Lock: relation\)/).waitFor()
+    await page.getByText(/^DROP TABLE wanted -- long .*…$/).waitFor()
+    const rest = await page.getByText('The agent has cut this query').locator('code').innerText()
+    assert.match(JSON.stringify(await leader.sql(rest)), /long end/)
     assert.deepEqual([mistakes, await page.locator('img').count(), await isAsWideAsThePhone(page)], [[], 0, true])
     await page.close()
     await leader.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'DO $$BEGIN LOCK%'")

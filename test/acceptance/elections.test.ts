@@ -114,7 +114,7 @@ told(
       const from = b.logSize()
       await expireLock()
       await until('b is promoted, or waits for c', STEP_MS, async () => {
-        if (b.logSince(from).includes('Postponing promotion: 0 of 1 voters')) return true
+        if (b.logSince(from).includes('Postponing promotion: 0 of 1 replicas')) return true
         return (await b.sql('SELECT pg_is_in_recovery() AS standby'))[0]?.['standby'] === false
       })
       signalAll(server, 'SIGCONT')

@@ -107,7 +107,7 @@ told(
       (primary) => primary.freezeHost(),
       async (old) => {
         await old.killHost()
-        assert.match(await said('why'), new RegExp(`Fast failover: n\\d revoked the leader key of ${old.name} after`))
+        assert.match(await said('why'), new RegExp(`Fast failover: n\\d revoked the leader lock of ${old.name} after`))
         await old.start()
       },
     )

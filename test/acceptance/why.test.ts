@@ -94,7 +94,7 @@ told(
     assert.ok(others.some(({ name }) => name === story.leader_after))
     assert.equal(story.rule?.rule, 'promote-by-acquiring')
     // The old leader's journal is unreachable together with its host, so `why` can only say that the leader key was gone.
-    assert.match(story.why, new RegExp(`^The leader key of ${from.name} was gone. .* may .* journal cannot be read`))
+    assert.match(story.why, new RegExp(`^The leader lock of ${from.name} was gone. .* may .* journal cannot be read`))
     const verdicts = new Map(story.considered.map(({ member, verdict }) => [member, verdict]))
     assert.equal(verdicts.get(from.name), 'unreachable')
     const third = others.find(({ name }) => name !== story.leader_after)
@@ -144,7 +144,7 @@ told(
     )
     assert.ok(
       stdout.indexOf('the lease guard killed PostgreSQL,') <
-        stdout.indexOf(`saw that the leader key of ${leader.name} is gone`),
+        stdout.indexOf(`saw that the leader lock of ${leader.name} is gone`),
       stdout,
     )
     assert.match(leader.logSince(), /The lease guard has killed PostgreSQL \(pid \d+\) at /)

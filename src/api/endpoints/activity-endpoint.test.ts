@@ -18,6 +18,7 @@ const SESSION: Session = {
   transactionMs: null,
   waitsFor: null,
   blockedBy: [],
+  isQueryCut: false,
   query: "INSERT INTO cards VALUES ('4111')",
   ...UNMEASURED,
 }

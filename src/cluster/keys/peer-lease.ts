@@ -219,12 +219,12 @@ export function armedState(
 export function stateText(state: FastFailoverState): string {
   if (!state.armed) return `not active: ${state.reason}`
   const { fallback } = state
-  return `active, ${votersText(state)}${fallback ? `, with a timeout of ${fallback.timeout} s for now: ${fallback.reason}` : ''}`
+  return `active, voters: ${votersText(state)}${fallback ? `, with a timeout of ${fallback.timeout} s for now: ${fallback.reason}` : ''}`
 }
 
 export function votersText({ voters, witness, no_grace: noGrace }: ArmedState): string {
   const grace = noGrace === undefined ? '' : ` (fast_failover_agent_grace has no effect with ${noGrace})`
-  return `voters: ${voters.join(', ')}${witness === undefined ? '' : ` and the witness at ${witness}`}${grace}`
+  return `${voters.join(', ')}${witness === undefined ? '' : ` and the witness at ${witness}`}${grace}`
 }
 
 /** Reads `fast_failover` of a member key. */

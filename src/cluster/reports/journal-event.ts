@@ -37,6 +37,8 @@ export type Seen = {
     readonly stalledMs: number
     readonly lagBytes: number
   }
+  /** `pause` has changed in the dynamic configuration while this agent ran. */
+  readonly pause: { readonly isPaused: boolean }
   readonly 'standby caught up': { readonly member: string }
   readonly 'promotion stalled': { readonly stalledMs: number; readonly pendingBytes: number }
   /** The server has left recovery. This is recorded only after a slow promotion, whose long action had already stopped waiting for it. */

@@ -147,7 +147,7 @@ export const WAITS = {
       'a member with the same WAL that has the libraries, collation versions or logical slots; a silent standby that has published more WAL, in asynchronous mode; or any other member, if its own last promotion failed',
     since: 'the lock is free, or two members with the same WAL have both waited for absent or silent members',
     limit: [3000],
-    afterwards: 'it takes the lock itself',
+    afterwards: 'it takes the leader lock itself',
   },
   'preferred site': {
     stage: 'election',
@@ -161,7 +161,7 @@ export const WAITS = {
     waitsFor: 'the candidate of a request, or a member with more WAL or a higher `failover_priority`',
     since: 'it first gave way',
     limit: ['ttl', 'retry_timeout'],
-    afterwards: 'it fetches any WAL that it lacks, and competes for the lock',
+    afterwards: 'it fetches any WAL that it lacks, and competes for the leader lock',
   },
   'further standbys': {
     stage: 'admission',
@@ -194,14 +194,14 @@ export const WAITS = {
     waitsFor: 'the voters to leave the old primary, in quorum mode',
     since: 'it first asked them',
     limit: ['ttl'],
-    afterwards: 'it releases the lock',
+    afterwards: 'it releases the leader lock',
   },
   script: {
     stage: 'promotion',
     waitsFor: 'the `pre_promote` script',
     since: 'the script began',
     limit: ['primary_start_timeout', 300_000],
-    afterwards: 'it passes the lock to a member with the same WAL',
+    afterwards: 'it passes the leader lock to a member with the same WAL',
   },
   obstacle: {
     stage: 'promotion',
@@ -209,14 +209,14 @@ export const WAITS = {
       'its timeline, the writes to the DCS, a restartpoint that keeps commits from waiting for standbys, or PostgreSQL to accept the request',
     since: 'the first attempt',
     limit: ['ttl'],
-    afterwards: 'it passes the lock to a member with the same WAL',
+    afterwards: 'it passes the leader lock to a member with the same WAL',
   },
   'stuck replay': {
     stage: 'promotion',
     waitsFor: 'a replay that stands still during the promotion, unless `primary_stall_timeout` is 0',
     since: 'replay last advanced',
     limit: ['primary_stall_timeout'],
-    afterwards: 'it passes the lock to a member with the same WAL',
+    afterwards: 'it passes the leader lock to a member with the same WAL',
   },
   successor: {
     stage: 'promotion',

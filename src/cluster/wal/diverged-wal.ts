@@ -102,3 +102,6 @@ function tablesText(report: DivergedWal): string {
 function plural(n: number, noun: string): string {
   return `${n} ${noun}${n === 1 ? '' : 's'}`
 }
+
+export const UNACKNOWLEDGED =
+  'No client was told that they succeeded, unless its session turned synchronous_commit off or its wait was cancelled: they were still waiting for a synchronous standby.'

@@ -1,9 +1,9 @@
-import { UNACKNOWLEDGED } from '../../cluster/problems/concluded/storage.ts'
 import {
   type DivergedWal,
   divergedCommitsText,
   parseDivergedWal,
   savedWalText,
+  UNACKNOWLEDGED,
 } from '../../cluster/wal/diverged-wal.ts'
 import { isStep, type JournalEvent } from './events.ts'
 import type { Incident } from './story.ts'

@@ -49,7 +49,7 @@ test('the report on a failover gives the likely cause, the rule that promoted th
   assert.deepEqual([story?.kind, story?.leaders, more.length], ['failover', { before: 'n1', after: 'n2' }, 0])
   const text = incidentText(story as Incident)
   for (const line of [
-    'Why: The leader key of n1 was gone. Its agent may have been stopped or killed, or its host or its connection to the DCS lost: its journal cannot be read now.',
+    'Why: The leader lock of n1 was gone. Its agent may have been stopped or killed, or its host or its connection to the DCS lost: its journal cannot be read now.',
     'Up to 20.0 s: before that, waiting for the lease of n1 to end',
     'Rule: promote-by-acquiring at n2 ("promoted self to leader by acquiring session lock")',
     'n1 does not answer (as n2 saw it)',
@@ -569,7 +569,7 @@ test('no failover is reported when a running primary acquires the lock a second 
     member: 'n1',
     records: [taken(100), cycle(10_000, 'no-action-leader', 'no action'), taken(500_000)],
   }).at(-1)
-  assert.match(incidentText(story as Incident), /^Leader key taken by a running primary at .*: n1 -> n1 again/)
+  assert.match(incidentText(story as Incident), /^Leader lock taken by a running primary at .*: n1 -> n1 again/)
 })
 
 test('no failover is reported when an agent acquires the free lock for a PostgreSQL that already runs as a primary', () => {
@@ -577,8 +577,8 @@ test('no failover is reported when an agent acquires the free lock for a Postgre
   const entry = step(100, 'asked', 'acquire lock', { answer: 'done', tookMs: 10 })
   const [story] = told({ member: 'n1', records: [cycle(120, 'acquired-lock', text, entry)] })
   const shown = incidentText(story as Incident)
-  assert.match(shown, /^Leader key taken by a running primary at .*: n1\n/)
-  assert.match(shown, /Why: n1 ran as a primary already, and no member had the leader key\./)
+  assert.match(shown, /^Leader lock taken by a running primary at .*: n1\n/)
+  assert.match(shown, /Why: n1 ran as a primary already, and no member had the leader lock\./)
 })
 
 test('commits that an earlier restore has undone are not attributed to a later failover, even if the journal of the restored leader is missing', () => {
@@ -596,7 +596,7 @@ test('commits that an earlier restore has undone are not attributed to a later f
   assert.doesNotMatch(incidentText(failover as Incident), /110 commits/)
   assert.match(
     incidentText(restore as Incident),
-    /^Leader key lost and taken again at [^]*matriarchctl restore[^]*110 commits/,
+    /^Leader lock lost and taken again at [^]*matriarchctl restore[^]*110 commits/,
   )
 })
 
@@ -827,7 +827,7 @@ test('a fast failover is recognized as such even without the journal of the vote
     step(59_990, 'saw', 'leader key revoked', { leader: 'n1' }),
   )
   const text = incidentText(told(N2, { member: 'n3', records: [notice] }).at(-1) as Incident)
-  assert.match(text, /Why: Fast failover: n3 was told that the voters had revoked the leader key of n1\./)
+  assert.match(text, /Why: Fast failover: n3 was told that the replicas had revoked the leader lock of n1\./)
   assert.doesNotMatch(text, /waiting for the lease/)
 })
 

@@ -35,6 +35,8 @@ const TITLES: Readonly<Record<Incident['kind'], string>> = {
   outage: 'Outage',
   promotion: 'Promotion of the site',
   rejoin: 'Rejoin of the site',
+  pause: 'Pause',
+  resume: 'Resume',
 }
 
 /**
@@ -49,6 +51,7 @@ export function incidentTitle(incident: Incident): string {
   // An outage that ended with the same leader, and without `matriarchctl recover` (`isRecovery`), is titled with the members that were down.
   if (outage && !incident.request?.isRecovery && (!leaders || leaders.after === subject))
     return `Outage ${when}: ${namesText(outage.members)}`
+  if (isStep(incident.anchor, 'saw', 'pause')) return `${titleOf(incident)} ${when}`
   const who = leaders
     ? leaders.before === null
       ? leaders.after
@@ -63,9 +66,9 @@ function titleOf(incident: Incident): string {
   if (incident.outage) return 'Outage and failover'
   if (isStep(incident.anchor, 'saw', 'backend crashed')) return 'Crash of a PostgreSQL process'
   if (isSiteDemotion(incident)) return 'Demotion of the site'
-  if (isLockRegainedUnexplained(incident)) return 'Leader key lost and taken again'
+  if (isLockRegainedUnexplained(incident)) return 'Leader lock lost and taken again'
   if (isCleanHandover(incident)) return 'Handover after a clean shutdown'
-  return isRunningPrimaryAdopted(incident) ? 'Leader key taken by a running primary' : TITLES[incident.kind]
+  return isRunningPrimaryAdopted(incident) ? 'Leader lock taken by a running primary' : TITLES[incident.kind]
 }
 
 interface Step {

@@ -46,6 +46,8 @@ function firstCause(story: Incident): string {
   // A step of an upgrade or of a restore brings its own explanation.
   const plan = plannedWorkOf(anchor)
   if (plan) return plan.reason
+  if (story.kind === 'pause') return 'The cluster was paused, which turns automatic failover off.'
+  if (story.kind === 'resume') return 'The cluster was resumed, which turns automatic failover on.'
   if (story.kind === 'promotion')
     return 'The standby cluster was configured as a primary cluster, as by promote-cluster or swap-clusters.'
   if (story.kind === 'rejoin')
@@ -58,16 +60,16 @@ function firstCause(story: Incident): string {
   }
   const events = causesOf(story)
   if (story.kind === 'bootstrap') return 'There was no cluster yet.'
-  if (isRunningPrimaryAdopted(story)) return `${subject} ran as a primary already, and no member had the leader key.`
+  if (isRunningPrimaryAdopted(story)) return `${subject} ran as a primary already, and no member had the leader lock.`
   if (isLockRegainedUnexplained(story))
-    return `${subject} lost the leader key and took it again, as after a restart or matriarchctl restore. Its journal cannot be read now.`
+    return `${subject} lost the leader lock and took it again, as after a restart or matriarchctl restore. Its journal cannot be read now.`
   if (story.kind === 'refusal' || isStep(anchor, 'saw', 'backend crashed'))
     return `${anchor.member} ${stepWords(anchor) ?? ''}.`
   return (
     revocationWords(story.events) ??
     causeInOwnJournal(leaders ? leaders.before : subject, events, story) ??
     lossWords(story, events) ??
-    (leaders ? 'No member had the leader key.' : ruleWords(story))
+    (leaders ? 'No member had the leader lock.' : ruleWords(story))
   )
 }
 
@@ -205,7 +207,7 @@ function lossWords({ isFormerSilent }: Incident, events: readonly JournalEvent[]
   const ttl = numberOf(lockLoss.detail.ttlMs)
   const lease = ttl === null ? 'its lease' : `its lease of ${ttl / 1000} s`
   return isFormerSilent
-    ? `The leader key of ${leader} was gone. Its agent may have been stopped or killed, or its host or its connection to the DCS lost: its journal cannot be read now.`
+    ? `The leader lock of ${leader} was gone. Its agent may have been stopped or killed, or its host or its connection to the DCS lost: its journal cannot be read now.`
     : `${leader} did not renew ${lease}: its agent, its host or its connection to the DCS was gone.`
 }
 
@@ -268,8 +270,11 @@ export function takeoverPhases(story: Incident): readonly StoryTime[] {
   const promoted = endOfPromotion(events)
   const phases: StoryTime[] = []
   if (leaseMs !== undefined) phases.push({ what: 'until the lease ended', ms: leaseMs, isLimit: true })
-  if (silentMs !== null) phases.push({ what: 'without a heartbeat until the leader key was revoked', ms: silentMs })
-  phases.push({ what: `from ${start} until ${anchor.member} had the lock`, ms: anchor.at - (revoked?.at ?? from) })
+  if (silentMs !== null) phases.push({ what: 'without a heartbeat until the leader lock was revoked', ms: silentMs })
+  phases.push({
+    what: `from ${start} until ${anchor.member} had the leader lock`,
+    ms: anchor.at - (revoked?.at ?? from),
+  })
   if (promoted && promoted.at >= anchor.at) phases.push({ what: 'for its promotion', ms: promoted.at - anchor.at })
   return phases
 }
@@ -305,7 +310,7 @@ export function storyTimes(story: Incident): readonly StoryTime[] {
       isLimit: true,
     })
   if (leaders && !outage && isLockTaking(anchor)) {
-    times.push({ what: 'from the first sign to the new lock', ms: anchor.at - from })
+    times.push({ what: 'from the first sign to the new leader lock', ms: anchor.at - from })
     const promoted = endOfPromotion(events)
     if (promoted && promoted.at >= anchor.at)
       times.push({ what: 'from the first sign to a new primary', ms: promoted.at - from })

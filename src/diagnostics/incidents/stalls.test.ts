@@ -3,15 +3,21 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { JournalEvent } from './events.ts'
 import { reasonWords } from './reasons.ts'
-import { findIncidents } from './stories.ts'
+import { findIncidents, lastMajorIncident } from './stories.ts'
 
 type Step = readonly [second: number, member: string, kind: string, what: string, detail: JsonObject]
 
-function told(...steps: readonly Step[]): readonly string[] {
-  const events = steps.map(
-    ([cycle, member, kind, what, detail]) => ({ at: cycle * 1000, member, cycle, kind, what, detail }) as JournalEvent,
+function incidents(steps: readonly Step[]) {
+  return findIncidents(
+    steps.map(
+      ([cycle, member, kind, what, detail]) =>
+        ({ at: cycle * 1000, member, cycle, kind, what, detail }) as JournalEvent,
+    ),
   )
-  return findIncidents(events).map((story) => `${story.kind} from ${story.from / 1000}: ${reasonWords(story)}`)
+}
+
+function told(...steps: readonly Step[]): readonly string[] {
+  return incidents(steps).map((story) => `${story.kind} from ${story.from / 1000}: ${reasonWords(story)}`)
 }
 
 const HANGS: Step = [104, 'n1', 'saw', 'stall began', { cause: 'disk_stalled', forMs: 4000, detail: 'a write hangs' }]
@@ -86,4 +92,13 @@ test('a time in which the DCS did not answer is reported as an incident, even if
   assert.deepEqual(told([10, 'n2', 'saw', 'store unreachable', {}], [11, 'n1', 'saw', 'store unreachable', {}]), [
     'stall from 10: n1 and n2 got no answer from the DCS.',
   ])
+})
+
+test('a stall replaces a failover as the last incident only while it lasts, or after a day', () => {
+  const last = (...later: readonly Step[]) => lastMajorIncident(incidents([...TAKEOVER, ...later]))?.kind
+  const stall = (second: number): readonly [Step, Step] => [
+    [second, 'n2', 'saw', 'stall began', { cause: 'disk_stalled', forMs: 4000 }],
+    [second + 10, 'n2', 'saw', 'stall ended', { cause: 'disk_stalled', forMs: 14_000 }],
+  ]
+  assert.deepEqual([last(...stall(600)), last(stall(600)[0]), last(...stall(90_000))], ['failover', 'stall', 'stall'])
 })

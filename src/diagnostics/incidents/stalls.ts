@@ -116,7 +116,7 @@ function accompanies({ from, began }: StallEpisode, incident: Incident): boolean
   return from <= (began.member === incident.leaders.before ? incident.until : incident.anchor.at)
 }
 
-function emptyIncident({ began, from }: Pick<StallEpisode, 'began' | 'from'>): Incident {
+export function emptyIncident({ began, from }: Pick<StallEpisode, 'began' | 'from'>): Incident {
   const none = { leaders: null, request: null, askedBy: null, isFormerSilent: false, events: [] }
   return { ...none, kind: 'stall', from, until: began.at, subject: began.member, anchor: began }
 }
@@ -145,6 +145,10 @@ function isReaction(event: JournalEvent): boolean {
     isStep(event, 'decided', 'fail over stalled primary') ||
     isStep(event, 'did', 'set synchronous_standby_names')
   )
+}
+
+export function isEndedStall({ kind, events }: Incident): boolean {
+  return kind === 'stall' && episodesIn(events).every(({ ended }) => ended !== null)
 }
 
 /** Describes the stalls that an incident is about or that cost the primary its role. Returns `null` if there were none. */

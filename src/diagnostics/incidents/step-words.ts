@@ -24,14 +24,14 @@ const STEP_TEXTS: StepWords = {
   saw: {
     leader: ({ from, to, ttlMs, wasShutDown }) => {
       const before = textOf(from)
-      if (textOf(to) !== null) return `saw that ${textOf(to)} has the leader key${before ? `, after ${before}` : ''}`
-      if (wasShutDown === true) return `saw that the leader key of ${before} is gone, after a clean shutdown`
+      if (textOf(to) !== null) return `saw that ${textOf(to)} has the leader lock${before ? `, after ${before}` : ''}`
+      if (wasShutDown === true) return `saw that the leader lock of ${before} is gone, after a clean shutdown`
       const ttl = numberOf(ttlMs)
-      return `saw that the leader key of ${before ?? 'an unknown member'} is gone${ttl === null ? '' : ` (leases last ${ttl / 1000} s)`}`
+      return `saw that the leader lock of ${before ?? 'an unknown member'} is gone${ttl === null ? '' : ` (leases last ${ttl / 1000} s)`}`
     },
     'last leader': ({ member }) => `read in the DCS that ${valueText(member)} had led last`,
     'PostgreSQL is not running': ({ role, holdsLock }) =>
-      `saw that PostgreSQL does not run (it was ${textOf(role) ?? 'without a role'}${holdsLock === true ? ', with the leader key' : ''})`,
+      `saw that PostgreSQL does not run (it was ${textOf(role) ?? 'without a role'}${holdsLock === true ? ', with the leader lock' : ''})`,
     'backend crashed': () =>
       'saw that PostgreSQL had ended all sessions because one process crashed or was killed, as by the OOM killer',
     'lease guard struck': () => 'the lease guard killed PostgreSQL, for the agent had not renewed its lease in time',
@@ -39,6 +39,7 @@ const STEP_TEXTS: StepWords = {
     'stall ended': ({ cause, forMs }) => `over after ${duration(numberOf(forMs) ?? 0)}: ${causeWords(cause)}`,
     'synchronous standby stalled': ({ member, stalledMs, lagBytes }) =>
       `saw that synchronous standby ${valueText(member)} had confirmed no WAL for ${duration(numberOf(stalledMs) ?? 0)} (${valueText(lagBytes)} bytes behind)`,
+    pause: ({ isPaused }) => `saw that the cluster was ${isPaused === true ? 'paused' : 'resumed'}`,
     'standby caught up': ({ member }) => `saw that standby ${valueText(member)} has caught up after its stall`,
     'promotion stalled': ({ pendingBytes }) =>
       `its promotion is stuck: WAL replay stands still with ${valueText(pendingBytes)} bytes left`,
@@ -46,9 +47,9 @@ const STEP_TEXTS: StepWords = {
       `its commits ${doWait === true ? 'wait' : 'may not wait'} for a standby`,
     'rejoin of the site': () => 'saw that it has to set its data aside and copy the partner site',
     'promotion finished': () => 'finished its promotion',
-    'leader key revoked': ({ leader }) => `was told that the voters had revoked the leader key of ${textOf(leader)}`,
+    'leader key revoked': ({ leader }) => `was told that the replicas had revoked the leader lock of ${textOf(leader)}`,
     'peer lease expired': ({ because: reason, lost }) =>
-      `the lease guard had suspended PostgreSQL (${valueText(reason)}), and ${lost === true ? 'killed it because the leader key was lost' : 'resumed it because the leader key was not revoked'}`,
+      `the lease guard had suspended PostgreSQL (${valueText(reason)}), and ${lost === true ? 'killed it because the leader lock was lost' : 'resumed it because the leader lock was not revoked'}`,
     'store unreachable': ({ reason }) => `got no answer from the DCS${because(reason)}`,
     problems: ({ texts }) => {
       const reported = Array.isArray(texts) ? texts.flatMap((text) => textOf(text) ?? []) : []
@@ -64,9 +65,9 @@ const STEP_TEXTS: StepWords = {
     'take lock': (detail) => lockCallText(detail, TAKE_LOCK),
     'renew lock': (detail) =>
       lockCallText(detail, {
-        wish: 'renew its leader key',
-        done: 'renewed its leader key',
-        refused: 'lost the leader key',
+        wish: 'renew its leader lock',
+        done: 'renewed its leader lock',
+        refused: 'lost the leader lock',
       }),
   },
   decided: {
@@ -107,9 +108,9 @@ const STEP_TEXTS: StepWords = {
       `${stopped(outcome)} (${textOf(mode) ?? ''}, ${duration(numberOf(tookMs) ?? 0)})`,
     'stop PostgreSQL for shutdown': ({ outcome }) => `its agent received a stop signal: ${stopped(outcome)}`,
     'revoke leader key': ({ leader, voters, silentMs }) =>
-      `revoked the leader key of ${valueText(leader)} after ${duration(numberOf(silentMs) ?? 0)} without a heartbeat, with the consent of the voters (${Array.isArray(voters) ? voters.map(valueText).join(', ') : ''})`,
+      `revoked the leader lock of ${valueText(leader)} after ${duration(numberOf(silentMs) ?? 0)} without a heartbeat, with the consent of ${list(voters)}`,
     'delete leader key': ({ outcome }) =>
-      isDone(outcome) ? 'gave the leader key back' : `tried to give the leader key back: ${valueText(outcome)}`,
+      isDone(outcome) ? 'gave the leader lock back' : `tried to give the leader lock back: ${valueText(outcome)}`,
     'archive the shutdown checkpoint': ({ archived }) =>
       archived === true ? 'archived its last WAL file' : 'could not archive its last WAL file',
     restart: () => 'was asked to restart PostgreSQL',
@@ -148,7 +149,7 @@ const STEP_TEXTS: StepWords = {
       isOpen === true
         ? 'opened this cluster to clients; the other cluster of the upgrade is closed'
         : 'closed this cluster, so that clients can move to the other cluster of the upgrade',
-    'keep the data': ({ because: reason }) => `kept its data and made no new copy${because(reason)}`,
+    'keep the data': ({ because: reason }) => `kept its data and was not reinitialized${because(reason)}`,
     'ask failsafe': ({ asked, accepted }) =>
       `asked ${list(asked)} whether it may go on without the DCS; agreed: ${list(accepted) || 'none'}`,
     'end failsafe': ({ asked, released }) =>
@@ -184,9 +185,9 @@ interface LockCallTexts {
 }
 
 const TAKE_LOCK: LockCallTexts = {
-  wish: 'give it the leader key',
-  done: 'got the leader key',
-  refused: 'did not get the leader key',
+  wish: 'give it the leader lock',
+  done: 'got the leader lock',
+  refused: 'did not get the leader lock',
 }
 
 function lockCallText(
@@ -220,10 +221,10 @@ export function actionText({
 
 const DEMOTION_MODE_TEXTS: Readonly<Record<string, string>> = {
   graceful: ' cleanly',
-  immediate: ' at once, and gives the leader key away',
-  'immediate-nolock': ' at once, for it no longer has the leader key',
+  immediate: ' at once, and gives the leader lock away',
+  'immediate-nolock': ' at once, for it no longer has the leader lock',
   'demote-cluster': ' to a standby leader',
-  offline: ' at once, for it can not know whether it still has the leader key',
+  offline: ' at once, for it can not know whether it still has the leader lock',
 }
 
 /** `admin at 192.0.2.7` */

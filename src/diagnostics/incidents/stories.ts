@@ -9,7 +9,7 @@ import { withPlannedWork } from './planned.ts'
 import { withStandingProblems } from './problems.ts'
 import { isPromotion } from './reasons.ts'
 import { acrossRejoins, withPromotions } from './sites.ts'
-import { withStalls } from './stalls.ts'
+import { emptyIncident, isEndedStall, withStalls } from './stalls.ts'
 import type { Incident, IncidentKind } from './story.ts'
 
 /*
@@ -26,7 +26,20 @@ export function findIncidents(events: readonly JournalEvent[]): readonly Inciden
   // A rejoin and a promotion of a whole site are incidents of their own, and the events between two rejoins are examined separately.
   const all = withPromotions(acrossRejoins(events, incidentsIn), events)
   const stories = all.map((story) => withLateStartFlag(story, events)).sort((one, other) => one.from - other.from)
-  return withDivergedCommits(withStandingProblems(stories, events), events)
+  const explained = withDivergedCommits(withStandingProblems(stories, events), events)
+  return [...explained, ...pausesIn(events)].sort((one, other) => one.from - other.from)
+}
+
+/** Every member journals a pause or a resume. The first to see it gives its time. */
+function pausesIn(events: readonly JournalEvent[]): readonly Incident[] {
+  return events
+    .filter((event) => isStep(event, 'saw', 'pause'))
+    .filter(({ detail }, i, all) => detail.isPaused !== all[i - 1]?.detail.isPaused)
+    .map((began) => ({
+      ...emptyIncident({ began, from: began.at }),
+      kind: began.detail.isPaused === true ? 'pause' : 'resume',
+      events: [began],
+    }))
 }
 
 function incidentsIn(events: readonly JournalEvent[]): readonly Incident[] {
@@ -79,12 +92,19 @@ function expectedStops(events: readonly JournalEvent[]): ReadonlySet<JournalEven
   return expected
 }
 
-/** Returns the last incident that a DBA cares about. It skips an agent's start or shutdown, which often follows an outage. */
+/** These often follow an outage, and must not hide it. */
+const ROUTINE_KINDS: readonly IncidentKind[] = ['start', 'shutdown', 'pause', 'resume']
+/** For this long after a failover, a stall that has ended is the smaller news. */
+const FAILOVER_OUTRANKS_MS = 24 * 3_600_000
+
+/** Returns the last incident that a DBA cares about. */
 export function lastMajorIncident(stories: readonly Incident[]): Incident | null {
-  const significant = stories.filter(({ kind }) => kind !== 'start' && kind !== 'shutdown')
+  const significant = stories.filter(({ kind }) => !ROUTINE_KINDS.includes(kind))
+  const last = significant.at(-1)
+  const lasting = significant.findLast((story) => !isEndedStall(story))
+  if (last && lasting?.kind === 'failover' && last.from - lasting.until < FAILOVER_OUTRANKS_MS) return lasting
   // A DCS timeout without consequences must not hide the failover before it.
   const lastSerious = significant.findLast(({ kind, anchor }) => kind !== 'bootstrap' && !isStoreSilent(anchor))
-  const last = significant.at(-1)
   return (last && isStoreSilent(last.anchor) ? lastSerious : null) ?? last ?? stories.at(-1) ?? null
 }
 

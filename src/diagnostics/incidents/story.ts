@@ -24,6 +24,8 @@ export type IncidentKind =
   | 'promotion'
   /** The site, or a member that came late, replaced its data by a copy of the partner site. */
   | 'rejoin'
+  | 'pause'
+  | 'resume'
 
 /** An incident with all its journal events, as `matriarchctl why` reports it. */
 export interface Incident {

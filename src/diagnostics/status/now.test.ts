@@ -315,7 +315,7 @@ describe('the verdict on whether clients can write', () => {
       clusterStateOf(facts).ifLeaderIsLost,
       'If n1 were lost now: n2 or n3 takes over, after about 2 s (fast failover is active); commits of the last moments may be lost.',
     )
-    assert.equal(clusterStateOf(facts).fastFailover, 'active with a timeout of 1.5 s; voters: n2, n3')
+    assert.equal(clusterStateOf(facts).fastFailover, 'active with a timeout of 1.5 s; replicas: n2, n3')
     assert.match(
       clusterStateOf(facts).problems[0]?.text ?? '',
       /active with a timeout of 1\.5 s for now: the guard is slow/,

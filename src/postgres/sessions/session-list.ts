@@ -19,7 +19,7 @@ export const SESSIONS = `SELECT *, CASE WHEN wait_type = 'Lock' THEN pg_catalog.
 FROM (SELECT 1 AS one) AS always LEFT JOIN (SELECT pid, datid IS NULL AS is_background, backend_type, datname, usename, application_name, pg_catalog.host(client_addr) AS client, state, wait_event_type AS wait_type, wait_event,
     1000 * extract(epoch FROM pg_catalog.clock_timestamp() - CASE state WHEN 'active' THEN query_start ELSE state_change END) AS for_ms,
     1000 * extract(epoch FROM pg_catalog.clock_timestamp() - xact_start) AS transaction_ms,
-    pg_catalog.left(query, ${QUERY_LENGTH_MAX}) AS query
+    pg_catalog.left(query, ${QUERY_LENGTH_MAX}) AS query, query <> pg_catalog.left(query, ${QUERY_LENGTH_MAX}) AS is_query_cut
   FROM pg_catalog.pg_stat_activity WHERE (datid IS NOT NULL OR backend_type <> 'client backend') AND pid <> pg_catalog.pg_backend_pid()
     AND coalesce(application_name, '') NOT IN ('Patroni heartbeat', 'Patroni restapi', 'Patroni wal')
     AND coalesce(application_name, '') NOT LIKE 'Patroni guard %'
@@ -60,6 +60,7 @@ function readSession(row: SqlRow): Session {
     waitsFor: waits ? `${waitType}: ${textColumn(row, 'wait_event')}` : null,
     blockedBy: [...new Set(textForm(blockers).match(/\d+/g)?.map(Number))],
     query: withoutPasswords(textColumn(row, 'query')),
+    isQueryCut: row['is_query_cut'] === true,
     ...UNMEASURED,
   }
 }

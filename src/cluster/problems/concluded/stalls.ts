@@ -147,6 +147,7 @@ function stallEntry(cause: StallCause, { words, advise, ...entry }: StallKind): 
   }
 }
 
-export const STALLS = Object.fromEntries(
-  Object.entries(STALL_KINDS).map(([cause, kind]) => [cause, stallEntry(cause as StallCause, kind)]),
+// The annotations keep this table out of the dashboard's page, which needs only the phrases.
+export const STALLS = /* @__PURE__ */ Object.fromEntries(
+  /* @__PURE__ */ Object.entries(STALL_KINDS).map(([cause, kind]) => [cause, stallEntry(cause as StallCause, kind)]),
 ) as Readonly<Record<StallCause, Concluded<StallFacts>>>

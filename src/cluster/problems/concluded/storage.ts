@@ -2,7 +2,7 @@
 import { commandLine } from '../../text/command-line.ts'
 import { bytesText, spanText } from '../../text/quantities.ts'
 import { quoteLiteral } from '../../text/sql.ts'
-import { type DivergedWal, divergedCommitsText, savedWalText } from '../../wal/diverged-wal.ts'
+import { type DivergedWal, divergedCommitsText, savedWalText, UNACKNOWLEDGED } from '../../wal/diverged-wal.ts'
 import { type Concluded, concluded, type DiskUse, type Kind } from '../kind.ts'
 import { moveOtherFiles, propose, unknownLoss } from '../remedies.ts'
 import type { Wording } from '../wording.ts'
@@ -49,9 +49,6 @@ function filledByWal(kind: Kind): Concluded<Disk & { readonly isFull: boolean; r
     ],
   }
 }
-
-export const UNACKNOWLEDGED =
-  'No client was told that they succeeded, unless its session turned synchronous_commit off or its wait was cancelled: they were still waiting for a synchronous standby.'
 
 /** Identifies diverged WAL, both in a member's report and in its journal. */
 export function divergedWalId({ timeline, commits, last_commit_at: last }: DivergedWal): string {

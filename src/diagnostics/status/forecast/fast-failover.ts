@@ -67,7 +67,7 @@ export function fastFailoverStatistics(facts: ClusterFacts): string | null {
   const state = stateOfLeader(facts)
   const timeoutMs = armedTimeoutMs(facts, state)
   if (!state?.armed || timeoutMs === null) return null
-  return `active with a timeout of ${timeoutMs / 1000} s; ${votersText(state)}${silenceText(facts)}`
+  return `active with a timeout of ${timeoutMs / 1000} s; replicas: ${votersText(state)}${silenceText(facts)}`
 }
 
 /** Describes the longest gap between heartbeats (a silence) that the leader has observed, and the shortest timeout that is safe with such gaps. */

@@ -16,6 +16,7 @@ const session = (pid: number, blockedBy: readonly number[] = [], changes: Partia
   waitsFor: blockedBy.length > 0 ? 'Lock: transactionid' : null,
   blockedBy,
   query: null,
+  isQueryCut: false,
   cpu: null,
   memoryBytes: null,
   readBytesPerSecond: null,

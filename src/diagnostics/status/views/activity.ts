@@ -92,6 +92,7 @@ function readSessions(list: Fields): SessionList {
         waitsFor: one.text('waitsFor'),
         blockedBy: one.numbers('blockedBy'),
         query: one.text('query'),
+        isQueryCut: one.flag('isQueryCut'),
         ...readUse(one),
       }
     }),

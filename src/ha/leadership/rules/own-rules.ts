@@ -20,7 +20,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
       if (promotionFailedAt === null) return null
       const text =
         'This member stays out of elections for ttl, because its promotion or its pre_promote script has just failed'
-      const because = 'it has just released the lock because its promotion or its pre-promote script failed'
+      const because = 'it has just released the leader lock because its promotion or its pre-promote script failed'
       const waiting = waitAtMost('failed promotion', promotionFailedAt, { now, settings }, because, info(text))
       // If the last leader was still a replica, its promotion has failed too, or never began.
       const wasUnpromoted = lastLeaderView !== null && leaderMember(lastLeaderView)?.data.role === 'replica'
@@ -47,7 +47,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
       const { candidate } = request
       if (candidate === name) return mustProveCommits(facts) ? null : { verdict: 'lead' }
       if (candidate === null || memberNamed(view, candidate) || server.kind !== 'primary')
-        return standBack(`it leaves the lock to ${candidate ?? 'an operator'}`)
+        return standBack(`it leaves the leader lock to ${candidate ?? 'an operator'}`)
       // The candidate is gone and this member is still a primary, so it withdraws the request, and a later rule lets it keep its role.
       const text = `${actionName(request)}: the request is withdrawn, because its candidate ${candidate} is not in the DCS`
       return { verdict: 'undecided', withdrawsRequest: true, notes: [warning(text)] }

@@ -67,7 +67,7 @@ export function judgePromises({
   const ahead = voters.find((peer) => !peer.inRecovery || isAhead(peer, position))
   if (ahead) return { kind: 'give up', because: `${ahead.name} has more WAL by now` }
   const missing = sync.voters.filter((voter) => voter !== name && !promised.some((peer) => peer.name === voter))
-  const count = `${promised.length} of ${needed} voters have stopped confirming the WAL of ${sync.leader}`
+  const count = `${promised.length} of ${needed} replicas have stopped confirming the WAL of ${sync.leader}`
   if (missing.length === 0) return { kind: 'give up', because: `${count}, and the sync key names no other` }
   const reasons = missing.map((voter) =>
     notAhead.some((peer) => peer.name === voter)

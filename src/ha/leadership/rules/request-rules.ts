@@ -126,7 +126,7 @@ export const leaveToCandidate: RaceRule = {
     const request = facts.request as FailoverRequest
     const { candidate } = request
     if (candidate === null) return null
-    const because = `it leaves the lock to ${candidate}`
+    const because = `it leaves the leader lock to ${candidate}`
     // In synchronous mode without a quorum, a member outside the `sync` key may not lead anyway, whatever becomes of the candidate.
     if (syncMode(settings) !== 'off' && !isQuorumMode(facts) && !isSyncMember(view.sync, name))
       return standBack(because)
@@ -153,7 +153,7 @@ export const oldLeaderComesLast: RaceRule = {
     const { winners, notes, considered } = facts.succession
     if (winners.length === 0) return { verdict: 'undecided', notes, considered }
     return {
-      ...giveWay(facts, 'it was asked to give up the lock, and another member can take it', ...notes),
+      ...giveWay(facts, 'it was asked to give up the leader lock, and another member can take it', ...notes),
       considered,
     }
   },
@@ -181,7 +181,7 @@ export const noSecondPrimary: RaceRule = {
     const { answers, primarySeen } = facts
     const alive = primaryAmong(answers)
     if (alive) {
-      const because = `${alive.name} still is a primary, without the lock; stop it, or wait until it has the lock again`
+      const because = `${alive.name} still is a primary, without the leader lock; stop it, or wait until it has that lock again`
       return waitWithoutEnd('living primary', because, warning(`Primary (${alive.name}) is still alive`))
     }
     const consenting = answers.find((peer) => peer.kind === 'reachable' && peer.failsafeActive === true)
