@@ -7,6 +7,7 @@ import { after, test } from 'node:test'
 import { leaseFilePath } from '../../src/fence/lease-place.ts'
 import { serverUser } from '../harness/server-user.ts'
 import { until } from '../harness/wait.ts'
+import { launchBrowser, skip } from './browser.ts'
 
 const LIMIT_MS = 120_000
 const PROGRAM = '.build/tools/demo.cjs'
@@ -76,6 +77,36 @@ test('the demo runs without etcd and shows three members, and Ctrl-C leaves no p
   assert.equal(await end, 0, said())
   assert.match(said(), /Nothing is left behind\.\n$/)
   assert.deepEqual([workersIn(place), existsSync(place)], [[], false])
+})
+
+test('the address and the login that the demo prints open its dashboard, where a pause and a resume work and are listed', {
+  skip,
+  timeout: LIMIT_MS,
+}, async (t) => {
+  const { child, said } = demo()
+  const [, url = '', username = '', password = ''] = await until('it names its dashboard', LIMIT_MS, () => {
+    assert.equal(child.exitCode, null, said())
+    return /(\S+\/dashboard)\n.*user name (\S+), password (\S+)\n/.exec(said())
+  })
+  const browser = await launchBrowser()
+  t.after(() => browser.close())
+  const page = await browser.newPage()
+  await page.goto(url)
+  const dialog = page.getByRole('dialog')
+  for (const name of ['Pause', 'Resume']) {
+    await page.getByRole('button', { name: `${name} automatic failover` }).click()
+    await dialog.getByRole('button', { name }).click()
+    if (name === 'Pause') {
+      await dialog.getByLabel('User name').fill(username)
+      await dialog.getByLabel('Password').fill(password)
+      await page.keyboard.press('Enter')
+    }
+    await dialog.getByText('Done.').waitFor()
+    await dialog.getByRole('button', { name: 'Close' }).click()
+    await page.locator('summary', { hasText: `${name} at` }).waitFor({ state: 'attached' })
+  }
+  assert.equal(await page.locator('summary', { hasText: /(Pause|Resume) at/ }).count(), 2)
+  await interrupted(child)
 })
 
 test('closing the terminal of the demo ends all its processes and removes its files', {

@@ -6,7 +6,7 @@ import { until } from '../wait.ts'
 import { chapter, good, say, seconds } from './screen.ts'
 
 /**
- * These timers are short in case a host is lost before fast failover is armed again.
+ * These timers are short in case a host is lost before fast failover is active again.
  * A `ttl` below 20 needs the lease guard, which comes with the agent.
  */
 export const TIMING = { ttl: 10, loopWait: 2, retryTimeout: 3 }
@@ -22,6 +22,7 @@ const STORES: Readonly<Record<StoreKind, string>> = {
 
 /** Every account of this machine can reach the REST API, so each run has passwords of its own. */
 const newLogin = (username: string) => ({ username, password: randomBytes(12).toString('hex') })
+const ADMIN_LOGIN = newLogin('admin')
 export const ROUTER_LOGIN = newLogin('router')
 
 /** Prepares three members. With etcd, this also starts the DCS. With Raft, the members are the DCS. */
@@ -32,11 +33,13 @@ export async function prepareHerd(store: StoreKind, changes: Partial<ClusterOpti
     members: ['pg1', 'pg2', 'pg3'],
     timing: TIMING,
     dcs: { synchronous_mode: 'quorum', synchronous_mode_strict: true, fast_failover: true },
+    // The harness turns it off, and the dashboard would then rightly warn of lost commits.
+    parameters: { fsync: 'on' },
     store,
     purpose: 'demo',
     ...changes,
   })
-  const access = { authentication: newLogin('admin'), routers: ROUTER_LOGIN }
+  const access = { authentication: ADMIN_LOGIN, routers: ROUTER_LOGIN }
   for (const { config } of cluster.members) Object.assign(config['restapi'] as ConfigDocument, access)
   return cluster
 }
@@ -66,11 +69,14 @@ export async function settledRows(cluster: Cluster): Promise<readonly MemberRow[
   return settled.catch(() => cluster.rows())
 }
 
-/** Prints how to use the cluster from another terminal. */
+/** Prints how to use the cluster from a browser and from another terminal. */
 export function tellHowToConnect(cluster: Cluster): void {
   const [first] = cluster.members
   const ports = cluster.members.map((member) => member.pgPort).join(',')
   const hosts = cluster.members.map(() => '127.0.0.1').join(',')
+  chapter('In a browser')
+  say(`  The dashboard:              ${first?.apiUrl}/dashboard`)
+  say(`  The login for its actions:  user name ${ADMIN_LOGIN.username}, password ${ADMIN_LOGIN.password}`)
   chapter('From another terminal')
   // The password is not in psql's arguments, where every user of this machine could read it in the process list.
   say('  Connect to whichever server is the primary, with the password of this run:')

@@ -15,7 +15,7 @@ const USAGE = `usage: ./demo              three servers and their agents, until 
        ./demo --failover   a guided tour: the primary's host is lost, comes back, and a switchover
        ./demo --switchover an application works through a PgBouncer while the primary moves, and sees no error
        ./demo --upgrade    an application moves to a new major version of PostgreSQL and back, and sees no error
-       --dcs raft|etcd3    where the agents keep the lock: among themselves (default), or in an etcd
+       --dcs raft|etcd3    where the agents keep the leader lock: among themselves (default), or in an etcd
        --keep              leave data and logs behind at the end
 `
 /** The DCS types whose programs `./demo` can install. */

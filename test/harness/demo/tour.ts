@@ -28,7 +28,7 @@ export async function tour(cluster: Cluster): Promise<boolean> {
   for (const { isFine, text } of [kept, moved]) (isFine ? good : bad)(text)
   if (!kept.isFine || !moved.isFine) return false
   chapter('Next')
-  say('  ./demo                 keeps such a cluster running, so that you can connect to it and break it')
+  say('  ./demo                 keeps such a cluster running, with its dashboard, for you to use and break')
   say('  docs/quick-start.md    sets one up on your own hosts')
   return true
 }
@@ -65,7 +65,7 @@ async function loseTheHost(cluster: Cluster, writer: DrillClients, old: Member):
     `  With fast_failover the replicas do not wait for its DCS lease (ttl ${TIMING.ttl} s): after 1.5 s without a heartbeat`,
   )
   say(
-    `  they revoke its leader key. If ${old.name} were only cut off, its guard would have suspended PostgreSQL by then.`,
+    `  they revoke its leader lock. If ${old.name} were only cut off, its lease guard would have suspended PostgreSQL by then.`,
   )
   const at = performance.now()
   await old.killHost()
@@ -79,11 +79,6 @@ async function loseTheHost(cluster: Cluster, writer: DrillClients, old: Member):
   const leader = await cluster.healthy(LIMIT_MS)
   good(
     `${next.target} took over, on timeline ${(await leader.report())?.timeline}: writes stopped for ${seconds(writer.outageMs(at))}`,
-  )
-  quote(
-    logLines(leader, /revoked the leader key|promoted self|acquired session lock|Lock owner|promote/)
-      .slice(-4)
-      .join('\n'),
   )
   say(memberTable(await settledRows(cluster)))
   return at
@@ -149,13 +144,6 @@ function tellAccount({ acknowledged, lost, unknown, twoWriters }: Account): void
   const more = unknown.present ? ` (and ${unknown.present} more whose answer never arrived)` : ''
   tell(`${acknowledged} rows acknowledged, ${acknowledged - lost} found${more}, ${lost} lost`)
   if (twoWriters.length > 0) bad('two servers took writes at the same time: this is a bug')
-}
-
-function logLines(member: Member, pattern: RegExp): readonly string[] {
-  return member
-    .logSince()
-    .split('\n')
-    .filter((line) => pattern.test(line))
 }
 
 async function watching(ms: number, text: () => string): Promise<void> {
