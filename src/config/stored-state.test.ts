@@ -23,9 +23,9 @@ const STORED = {
   backup: { full: 'daily 01:00', storage_id: 'new' },
 }
 
-test('the dynamic configuration has 32 keys that are state', () => {
+test('the dynamic configuration has 34 keys that are state', () => {
   const dynamic = KEYS.filter(({ path }) => path.startsWith(`${DYNAMIC}.`))
-  assert.equal(dynamic.filter(({ path }) => isState(path.split('.').slice(2))).length, 32)
+  assert.equal(dynamic.filter(({ path }) => isState(path.split('.').slice(2))).length, 34)
 })
 
 for (const [way, change] of Object.entries({ withStoredState, patchedConfig, editedConfig })) {

@@ -16,7 +16,9 @@ const DESTROYERS: Readonly<Record<string, string>> = {
   'ha/recovery/clone.ts': 'The source has answered after the last replica method failed.',
   'ha/recovery/replace-data.ts': 'The source has answered after the trial backup and the saving of diverged WAL.',
   'postgres/bootstrap-marker.ts': 'The marker shows that its own failed bootstrap has made these data.',
+  'postgres/clone/base-backup.ts': 'Outside the data directory it empties only what its own failed backup has filled.',
   'postgres/clone/clone.ts': 'The source answers again before each later method that finds old files.',
+  'postgres/clone/custom-method.ts': 'For a delta restore it reduces only data that the copy would delete anyway.',
   'postgres/clone/replacement.ts': 'The present leader has all WAL that the leader had when the data were set aside.',
   'postgres/rewind/server-recovery.ts': 'Diverged WAL is saved, and pg_rewind writes only while it reads a primary.',
   'postgres/rewind/start-guard.ts': 'It deletes only files without pg_control, and renames a database.',
@@ -25,6 +27,7 @@ const DESTROYERS: Readonly<Record<string, string>> = {
 }
 /** These define the operations, and decide nothing. */
 const MEANS = [
+  'postgres/clone/methods.ts',
   'postgres/clone/old-data.ts',
   'postgres/clone/outside-places.ts',
   'postgres/data-change/move-aside.ts',

@@ -16,9 +16,8 @@ const DISKS = {
 
 export const STORAGE = {
   archive_fails: worded({
-    meaning: 'WAL archiving fails.',
-    remedy:
-      'Repair the archive or the access to it. Until then `pg_wal` grows, and PITR cannot reach new commits. Never delete files in `pg_wal`.',
+    meaning: 'WAL archiving fails, so `pg_wal` grows and PITR cannot reach recent commits.',
+    remedy: 'Repair the archive or the access to it. Never delete files in `pg_wal`.',
     reasons: ['cause_in_log'],
     causes: { any: ['archive_fails'] },
     remedies: ({ reasons, manual }, around) => [
