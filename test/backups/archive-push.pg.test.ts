@@ -1,7 +1,17 @@
 // Asynchronous archiving with the file that `backups --setup` writes. A stale acknowledgement is planted where pgBackRest would leave one.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { commandWith, configFileIn, configText, type Storage } from '../../src/backup/core/storage.ts'
@@ -37,7 +47,7 @@ test('asynchronous archiving leaves no gap', { skip, timeout: 300_000 }, async (
     assert.equal((await pgBackRest(commandWith(file), stanza).createStanza?.(source, t.signal))?.kind, 'done')
   const useRepository = async (name: string): Promise<void> => {
     mkdirSync(storageIn(name).path)
-    await writeStorage(file, storageIn(name), { stanza, dataDir, retention: null })
+    await writeStorage(file, storageIn(name), { stanza, dataDir, retention: null, runDir: join(root, 'none') })
     await createStanza()
   }
   const spool = (): string => join(/^spool-path=(.*)$/m.exec(readFileSync(file, 'utf8'))?.[1] ?? '', 'archive/s/out')
@@ -121,6 +131,28 @@ test('asynchronous archiving leaves no gap', { skip, timeout: 300_000 }, async (
     assert.ok(has('two', segment))
     await until('no push runs', LIMIT_MS, async () => detached().length === 0)
     await cluster.start()
+  })
+
+  await t.test('archiving needs no room beside the configuration, if the user has a directory in memory', async (t) => {
+    const runDir = mkdtempSync('/dev/shm/matriarch-run-')
+    const locks = join(root, 'pgbackrest-locks')
+    t.after(() => {
+      for (const path of [runDir, locks]) rmSync(path, { recursive: true })
+    })
+    const write = async (runDir: string): Promise<string> => {
+      await writeStorage(file, storageIn('two'), { stanza, dataDir, retention: null, runDir })
+      return /^lock-path=(.*)\/archive-push$/m.exec(readFileSync(file, 'utf8'))?.[1] ?? ''
+    }
+    await until('no push runs', LIMIT_MS, async () => (await readySegments(wal)).length + detached().length === 0)
+    chmodSync(runDir, 0o777)
+    assert.deepEqual([await write(runDir), await write(join(runDir, 'missing'))], [locks, locks])
+    chmodSync(runDir, 0o775)
+    assert.ok((await write(runDir)).startsWith(runDir))
+    // As on a full disk, no lock file can be written there.
+    rmSync(locks, { recursive: true })
+    writeFileSync(locks, '')
+    assert.ok(has('two', await archived(await finishSegment())))
+    await until('no push runs', LIMIT_MS, async () => detached().length === 0)
   })
 
   await t.test('archiving goes on with the file that release 5.6 writes after a rollback', async () => {

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { readFile, rm } from 'node:fs/promises'
+import { readFile, rm, stat, statfs } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
 import { putFile } from '../../files/put-file.ts'
@@ -12,7 +12,12 @@ import { configText, type HostSettings, readConfigText, restoreProcesses, type S
 
 export type MemberSettings = Pick<HostSettings, 'stanza' | 'dataDir' | 'retention'> & {
   readonly processes?: number | undefined
+  readonly runDir?: string
 }
+
+/** PostgreSQL's packages and the systemd unit create this directory at each boot, for the server's user. */
+const RUN_DIR = '/run/postgresql'
+const TMPFS_MAGIC = 0x01021994
 
 /** Hashes the storage settings. This ID is stored in the DCS, and proves that settings from another member are those that the user has set up. */
 export function storageId(storage: Storage): string {
@@ -35,13 +40,25 @@ export async function fileObstacle(file: string, dataDir: string): Promise<strin
 }
 
 /**
+ * Asynchronous archiving writes a lock file at every run, so a full disk would stop it. In a directory that everyone
+ * may write, such as /dev/shm, another user could take the name after a boot.
+ * @returns `null` if this user has no directory in memory
+ */
+async function lockDirInMemory({ dataDir, runDir = RUN_DIR }: MemberSettings): Promise<string | null> {
+  const [folder, disk] = await Promise.all([stat(runDir), statfs(runDir)]).catch(() => [])
+  if (disk?.type !== TMPFS_MAGIC || !folder || folder.uid !== process.getuid?.() || folder.mode & 0o002) return null
+  return join(runDir, `pgbackrest-${createHash('sha256').update(dataDir).digest('hex').slice(0, 8)}`)
+}
+
+/**
  * Writes the file so that only the agent's user can read it.
  * @returns whether the file has changed
  */
 export async function writeStorage(file: string, storage: Storage, member: MemberSettings): Promise<boolean> {
   const caFile = `${file}.crt`
   const host = { ...member, caFile, lockDir: join(dirname(file), 'pgbackrest-locks') }
-  const archivePush = archivePushOptions({ ...host, processors: availableParallelism() }, storageId(storage))
+  const lockDir = (await lockDirInMemory(member)) ?? host.lockDir
+  const archivePush = archivePushOptions({ ...host, lockDir, processors: availableParallelism() }, storageId(storage))
   const text = configText(storage, {
     ...host,
     archivePush,
