@@ -49,6 +49,7 @@ export const WITH_TOOLS = [
   'src/files/*',
   'src/log/strftime',
   'src/postgres/connection/password-file',
+  'src/postgres/processes/killed-processes',
   'src/postgres/unfinished-work',
   'src/router/haproxy/haproxy',
   'src/system/priority',

@@ -1,4 +1,4 @@
-import { readFileSync, realpathSync } from 'node:fs'
+import { readFileSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
@@ -77,7 +77,17 @@ export function killArchivePushes(dataDir: string, realDataDir = realpathSync(da
       : words.includes('archive-push') &&
         words.some((word) => word.startsWith('pg_wal/')) &&
         workingDirectoryOf(pid) === realDataDir
-    const stat = isOfServer ? processStat(pid) : null
+    const stat = isOfServer && seesSameDirectory(pid, realDataDir) ? processStat(pid) : null
     if (stat) killTree(stat)
+  }
+}
+
+/** In a container, the same path may name the directory of another server. */
+function seesSameDirectory(pid: number, path: string): boolean {
+  try {
+    const [own, its] = ['self', pid].map((one) => statSync(`/proc/${one}/root${path}`, { throwIfNoEntry: false }))
+    return own?.dev === its?.dev && own?.ino === its?.ino
+  } catch {
+    return false // The process belongs to another user.
   }
 }
