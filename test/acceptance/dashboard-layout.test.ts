@@ -110,10 +110,18 @@ test('when both replicas fail with the same error, the banner warns that no fail
 }, async () => {
   const words = 'has not streamed from the leader, and is more than maximum_lag_on_failover behind. '.repeat(4)
   const broken = { state: 'unknown', role: 'uninitialized', takeover: { can: false, words } }
-  const text = 'PostgreSQL does not start: FATAL: could not write lock file "postmaster.pid": No space left on device'
+  const detail = 'FATAL: could not write lock file "postmaster.pid": No space left on device'
+  const wording = { headline: 'PostgreSQL does not start', detail }
+  const text = `${wording.headline}: ${detail}`
   const page = await opened({
     members: [LEADER, member('db2', broken), member('db3', broken)],
-    problems: ['db2', 'db3'].map((name) => ({ severity: 'error', member: name, text, todo: 'Free up space.' })),
+    problems: ['db2', 'db3'].map((name) => ({
+      severity: 'error',
+      member: name,
+      text,
+      wording,
+      todo: 'Free up space.',
+    })),
     forecasts: [{ host: 'db1', leaders: [], writes: 'stop' }],
   })
   assert.equal(await banner(page).getAttribute('class'), 'verdict degraded')

@@ -147,7 +147,7 @@ test('3.2 a renewal is refused when the lease has expired and another member has
   for (const id of etcd.state.leases.keys()) etcd.state.expire(id)
   etcd.state.put(LEADER, 'b')
   const outcome = await a.store.renew(seen, budget(PATIENT_MS))
-  assert.deepEqual(outcome, { kind: 'refused', reason: 'b has the leader key' })
+  assert.deepEqual(outcome, { kind: 'refused', reason: 'b has the leader lock' })
 })
 
 test('6.3 if the leader key was deleted by hand, the next renewal notices that and creates the key again', async () => {

@@ -114,7 +114,7 @@ test('a member that fails to get the lock while its watch is still opening sees 
   etcd.endWatches()
   await until('the keys are listed and the watch is requested', () => etcd.callsTo('/watch').length === 2)
   etcd.state.put(`${P}leader`, 'b')
-  assert.deepEqual(await a.store.acquire(budget(3000)), { kind: 'refused', reason: 'b has the leader key' })
+  assert.deepEqual(await a.store.acquire(budget(3000)), { kind: 'refused', reason: 'b has the leader lock' })
   assert.equal((await view(a)).leader?.name, 'b')
 })
 

@@ -57,7 +57,7 @@ export class LeaderKey {
       this.#log.info('Could not take out TTL lock')
       const { present } = outcome
       const reason = present
-        ? `${present.text} has the leader key`
+        ? `${present.text} has the leader lock`
         : 'what decided the election has changed in the DCS since'
       return { kind: 'refused', reason }
     }
@@ -82,7 +82,7 @@ export class LeaderKey {
     const ours: Condition = { kind: 'text', key: LEADER, text }
     const outcome = await this.#write(mayCreate ? [[ours], [ABSENT]] : [[ours]], budget)
     if (outcome.kind === 'not-applied') {
-      return { kind: 'refused', reason: `${outcome.present?.text ?? 'no member'} has the leader key` }
+      return { kind: 'refused', reason: `${outcome.present?.text ?? 'no member'} has the leader lock` }
     }
     return asLease(outcome, 'unknown')
   }
@@ -218,7 +218,7 @@ export class LeaderKey {
 }
 
 function ownerText(owner: string | undefined): string {
-  return owner === undefined ? 'the leader key is gone' : `${owner} has the leader key`
+  return owner === undefined ? 'the leader lock is gone' : `${owner} has the leader lock`
 }
 
 /** Turns a write of the leader key into its lease. `whenForbidden` is the outcome to report if the DCS has denied the permission. */
