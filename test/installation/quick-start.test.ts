@@ -97,6 +97,16 @@ story('clients and replicas use TLS, and the switchover of the quick start moves
   assert.notEqual(await ask('SELECT inet_server_addr()'), primary)
 })
 
+story('doctor checks all hosts, and misses only the backups, which this test does not set up', async () => {
+  const [doctor = ''] = stepOf(GUIDE, '9. Check')
+  await until('doctor finds no other error', HEAL_MS, async () => {
+    const { members, findings } = JSON.parse((await hosts.get('db1').tryTo(`${doctor.trim()} --json`)).output)
+    const errors = findings.filter(({ severity }: { severity: string }) => severity === 'error')
+    assert.deepEqual([members.length, errors.map(({ code }: { code: string }) => code)], [3, ['no_backup']])
+    return true
+  })
+})
+
 story("the application's role writes through the router and through PgBouncer, over TLS", async () => {
   const app = hosts.get('db1')
   const [create = '', setUp = '', connect = ''] = stepOf(GUIDE, '10. Connect an application')
