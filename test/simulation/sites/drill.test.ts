@@ -52,7 +52,7 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: s
     'a returning site ignores a standby of its partner site that is on a later timeline',
     6,
     'one writable primary',
-    [FINDING, 'standby.timeline > own.reserved', 'false'],
+    [FINDING, 'standby.timeline > own.reservedTimeline', 'false'],
   ],
   [
     'a returning site takes writes although its partner has a primary on a timeline that forked earlier than its own',
