@@ -81,7 +81,7 @@ export async function assemble(
       host: {
         hasRunBefore: existsSync(cachePath(config.postgresql.dataDir)),
         describe: () => raftHost.describe(),
-        stopIfGroupReplaced: (reason) => raftHost.stopIfGroupReplaced(reason),
+        stopIfGroupReplaced: (exclusion) => raftHost.stopIfGroupReplaced(exclusion),
       },
     },
   )

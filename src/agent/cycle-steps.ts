@@ -1,4 +1,4 @@
-import type { JournalEvent } from '../cluster/reports/journal-event.ts'
+import { isMemberAsked, type JournalEvent } from '../cluster/reports/journal-event.ts'
 import { isObject, type Json } from '../cluster/text/json.ts'
 import type { TimedEntry } from '../ports/journal.ts'
 
@@ -28,7 +28,7 @@ export class CycleSteps {
   add({ kind, what, detail }: JournalEvent, at: number): void {
     const step = { at, kind, what, ...(detail === null ? {} : { detail }) }
     if (kind === 'decided' || kind === 'did') this.#steps.push(step)
-    else if (kind === 'considered' || what.startsWith('status of ')) {
+    else if (kind === 'considered' || isMemberAsked(step)) {
       const counted = kind === 'considered' ? 'considered' : 'asked'
       this.#members[counted] += 1
       if (this.#members[counted] <= MEMBERS_MAX) this.#steps.push(step)

@@ -1,6 +1,6 @@
 import { isNofailover } from '../cluster/keys/tags.ts'
 import { type HostReport, MEASURING } from '../cluster/reports/host-report.ts'
-import type { MemberProblems } from '../cluster/reports/member-problem.ts'
+import type { MemberProblems, Observed } from '../cluster/reports/member-problem.ts'
 import type { Json } from '../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import type { Config } from '../config/types.ts'
@@ -63,13 +63,13 @@ export class AgentRaftHost implements RaftHost {
   }
 
   /**
-   * Stops PostgreSQL if `reason` is set, which means that the cluster was recovered on another host. Even a standby is stopped, because clients would
+   * Stops PostgreSQL if `exclusion` is set, which means that the cluster was recovered on another host. Even a standby is stopped, because clients would
    * read stale data from it.
    */
-  stopIfGroupReplaced(reason: string | null): void {
+  stopIfGroupReplaced(exclusion: Observed<'raft_replaced'> | null): void {
     const { problems, server, log } = this.#parts
-    problems.report('raft_replaced', reason)
-    if (reason === null || this.#isStopping || !server.postgres.isAlive()) return
+    problems.report('raft_replaced', exclusion)
+    if (exclusion === null || this.#isStopping || !server.postgres.isAlive()) return
     this.#isStopping = true
     log.warning('Stopping PostgreSQL: the cluster was recovered on another host')
     void this.#stop()

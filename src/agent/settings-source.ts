@@ -119,25 +119,9 @@ export class SettingsSource {
   /** Publishes the ignored values of the dynamic configuration as a problem, so that every list of members shows them. */
   #reportIgnoredValues(): void {
     const { unusable } = this.config
-    this.#problems.report(
-      'dynamic_configuration',
-      unusable.length === 0 ? null : joinWithinLimit(unusable.map(printProblem)),
-    )
+    const facts = { faults: unusable.map(printProblem), count: unusable.length, keys: unusable.map(({ key }) => key) }
+    this.#problems.report('dynamic_configuration', unusable.length === 0 ? null : facts)
   }
-}
-
-/** The most characters for a list of ignored values. The list goes into the member key, which all other members read in every cycle. */
-const LISTED_MAX = 270
-
-/** Joins as many texts as fit, and counts the rest. */
-function joinWithinLimit(texts: readonly string[]): string {
-  let shown = texts[0] ?? ''
-  for (const [i, text] of texts.entries()) {
-    if (i === 0) continue
-    if (shown.length + text.length > LISTED_MAX) return `${shown}; and ${texts.length - i} more, see the log`
-    shown = `${shown}; ${text}`
-  }
-  return shown
 }
 
 export function hostFacts(): Place {

@@ -31,9 +31,11 @@ test("an agent that waits for a Raft majority answers a router's GET /routing wi
 test('the status of an agent that waits for a Raft majority names the agents to start, unless starting them would not help, as after its removal from the group', async () => {
   const members = voters(true, false, false, false, false)
   assert.match(await ask('/dashboard/state', { members }), /Start 2 of the agents at db2:2380, .* db5:2380/)
-  const removed = await ask('/dashboard/state', { members, waiting: 'raft: this member was removed' })
+  const leaderless = { members, waiting: { because: 'no leader', lacksOnlyLeader: true } } as const
+  assert.match(await ask('/dashboard/state', leaderless), /Start 2 of the agents/)
+  const removed = await ask('/dashboard/state', { members, waiting: { because: 'this member was removed' } })
   assert.match(removed, /waits for the Raft group: this member was removed/)
   assert.doesNotMatch(removed, /Start|matriarchctl recover/)
-  const fresh = { members: [], configured: ['db1:2380', 'db2:2380'], waiting: 'raft: too few for a new group' }
+  const fresh = { members: [], configured: ['db1:2380', 'db2:2380'], waiting: { because: 'too few for a new group' } }
   assert.match(await ask('/dashboard/state', fresh), /the agents at db2:2380 run/)
 })

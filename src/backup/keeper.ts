@@ -8,7 +8,7 @@
  * a random ID, its "copy mark", and must first "claim" the repository, by entering that ID into the repository's list of writers.
  */
 import { TASKS } from '../cluster/background-tasks.ts'
-import type { MemberProblems } from '../cluster/reports/member-problem.ts'
+import type { MemberProblems, Observed } from '../cluster/reports/member-problem.ts'
 import { ProgressMeter, type ReportProgress, type RunningWork } from '../cluster/reports/work-progress.ts'
 import type { BackupPlan } from '../cluster/settings/backup-plan.ts'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -501,9 +501,9 @@ export class BackupScheduler implements BackupApi {
       await this.#archiveMissingHistories(tool, found, signal)
       const present = { timeline, isArchiving: archiving?.state === 'working', binDir, dataDir: source.dataDir }
       await this.#windowWatch.refresh(tool, found, { ...present, unarchived }, signal)
-      const text = this.#windowWatch.problem
       // `unknown` is the reason why the recovery window could not be found. Only a known window raises or clears the problem.
-      if (this.#windowWatch.window?.unknown === null && problems.report('archive_gap', text)) log.error(String(text))
+      if (this.#windowWatch.window?.unknown === null)
+        problems.report('archive_gap', this.#windowWatch.problem, (text) => log.error(text))
     }
     if (signal.aborted) return null
     // The backup list is published only after the recovery window, or the report would show a backup that the window lacks.
@@ -543,10 +543,10 @@ export class BackupScheduler implements BackupApi {
       }
       return outcome.repository
     }
-    const refuse = (repository: Repository, reason: string): null => {
+    const refuse = (repository: Repository, reason: string, isCopyRefused = false): null => {
       this.#repository = repository
       this.#listedMs = clock.wallMs()
-      this.#reportFailure('look', reason)
+      this.#reportFailure('look', reason, isCopyRefused)
       return null
     }
     // This cluster must not report the backups of another cluster.
@@ -568,11 +568,10 @@ export class BackupScheduler implements BackupApi {
         if (signal.aborted) return null
         isUnlisted = claim.kind !== 'listed'
         if (claim.kind === 'refused') this.#takeOverDueMs = claim.untilMs
-        const obstacle = isUnlisted
-          ? (repositoryMismatch(found, facts, tool) ?? ('reason' in claim ? claim.reason : null))
-          : null
+        const mismatch = isUnlisted ? repositoryMismatch(found, facts, tool) : null
+        const obstacle = mismatch ?? (claim.kind === 'refused' ? claim.reason : null)
         await this.#parts.recordWriterRefusal(obstacle !== null)
-        if (obstacle !== null) return refuseForeign(found, obstacle)
+        if (obstacle !== null) return refuse(withoutBackups(found), obstacle, mismatch === null && 'isForeign' in claim)
       } else {
         const writers = await tool.writers.list(signal)
         // A replica has nothing to test, and nothing to report, until its leader has listed this cluster as a writer of the repository.
@@ -627,20 +626,22 @@ export class BackupScheduler implements BackupApi {
     if (this.#testTrouble === null) this.#failure = null
     const { log, problems } = this.#parts
     const tested = this.#repository?.backups.findLast(({ test }) => test !== null)
-    const problem = tested?.test?.problem ?? null
-    const badBackup = problem === null ? null : `the backup ${tested?.label} cannot be used: ${problem}`
+    const damage = tested?.test?.problem ?? null
     const trouble = this.#testTrouble?.reason ?? this.#expiryTrouble ?? this.#repository?.otherProblem
-    const problemText = badBackup ?? trouble ?? this.#windowWatch.window?.unknown ?? null
-    if (problems.report('backup_fails', problemText)) log.error(String(problemText))
+    const error = trouble ?? this.#windowWatch.window?.unknown ?? null
+    const upkeep: Observed<'backup_fails'> | null = error === null ? null : { case: 'upkeep', error }
+    const problem =
+      tested && damage !== null ? { case: 'bad_backup' as const, label: tested.label, error: damage } : upkeep
+    problems.report('backup_fails', problem, (text) => log.error(text))
   }
 
-  #reportFailure(work: BackupWork | 'look', reason: string): void {
+  #reportFailure(work: BackupWork | 'look', reason: string, isCopyRefused = false): void {
     const { clock, log, problems } = this.#parts
     this.#failures += 1
     this.#failure = { work, atMs: clock.wallMs(), reason }
     this.#hasRunFailed = true
-    const text = `${work === 'look' ? 'no backup can be made' : `${WORK_NAMES[work]} has failed`}: ${reason}`
-    if (problems.report('backup_fails', text)) log.error(text)
+    const reasons = isCopyRefused ? (['copy_refused'] as const) : []
+    problems.report('backup_fails', { case: 'failed', work, error: reason, reasons }, (text) => log.error(text))
   }
 }
 

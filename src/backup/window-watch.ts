@@ -1,5 +1,6 @@
+import type { Observed } from '../cluster/reports/member-problem.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../cluster/time.ts'
-import { gapText, type RecoveryWindow, unknownWindow } from '../cluster/wal/recovery-window.ts'
+import { type RecoveryWindow, unknownWindow } from '../cluster/wal/recovery-window.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { ArchiveReader, ReadingHost, ReadingTool } from './archive-reader.ts'
 import type { WalVerdict } from './core/due.ts'
@@ -59,15 +60,14 @@ export class WindowWatch {
     return this.#verdict !== null && this.#window?.intervals.at(-1)?.isOpen !== true
   }
 
-  /** The text of the problem `archive_gap`. */
-  get problem(): string | null {
+  get problem(): Observed<'archive_gap'> | null {
     const gaps = this.#window?.gaps ?? []
     const newest = gaps.at(-1)
     // No backup leads to the end of the archive. If a gap is the cause, it is the newest one, and has no end (`untilMs`) yet.
     if (this.#verdict?.brokenSinceMs != null)
-      return newest?.untilMs === null ? gapText(newest) : 'the repository lacks the WAL that its newest backup needs'
+      return newest?.untilMs === null ? { case: 'gap', ...newest } : { case: 'newest_backup' }
     const recent = gaps.findLast(({ untilMs }) => untilMs !== null && untilMs > this.#clock.wallMs() - GAP_REPORT_MS)
-    return recent ? `${gapText(recent)}. A backup protects all that is newer` : null
+    return recent ? { case: 'gap', ...recent } : null
   }
 
   /** @param reason why the window is unknown, or `null` if this member does not watch it */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ClusterView } from '../cluster/keys/view.ts'
 import type { WorkerEvent, WorkerEventType } from '../cluster/keys/worker-event.ts'
+import { problemText } from '../cluster/reports/member-problem.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { NodeRow, NodeStep, NodeTable } from '../ports/citus.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -87,7 +88,7 @@ class Formation {
     },
     leads: () => this.leads,
     retryTimeoutMs: () => 10_000,
-    report: (trouble) => this.troubles.push(trouble),
+    report: (problem) => this.troubles.push(problem && problemText('citus_nodes', problem)),
   })
 
   async tell(type: WorkerEventType, leader: string, more: Partial<WorkerEvent> = {}): Promise<readonly string[]> {

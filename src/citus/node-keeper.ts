@@ -1,5 +1,6 @@
 import { isLocked, leaderMember, lockOwner } from '../cluster/keys/view.ts'
 import type { WorkerEvent } from '../cluster/keys/worker-event.ts'
+import type { Observed } from '../cluster/reports/member-problem.ts'
 import { adjustedTiming } from '../cluster/settings/settings.ts'
 import type { CoordinatorApi, NodeTable } from '../ports/citus.ts'
 import { type Budget, type Clock, withBudget } from '../ports/clock.ts'
@@ -19,7 +20,7 @@ export interface KeeperParts {
   readonly leads: () => boolean
   readonly retryTimeoutMs: () => number
   /** Publishes a problem that needs a person, or clears it with `null`. */
-  readonly report: (trouble: string | null) => void
+  readonly report: (problem: Observed<'citus_nodes'> | null) => void
 }
 
 /**

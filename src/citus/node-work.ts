@@ -1,3 +1,4 @@
+import type { Observed } from '../cluster/reports/member-problem.ts'
 import { later } from '../cluster/time.ts'
 import type { NodeRow, NodeTable } from '../ports/citus.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -10,7 +11,7 @@ export interface WorkParts {
   readonly log: Log
   readonly table: NodeTable
   /** Sets the member's problem about `pg_dist_node`; `null` clears it. */
-  readonly report: (trouble: string | null) => void
+  readonly report: (problem: Observed<'citus_nodes'> | null) => void
 }
 
 /**
@@ -165,8 +166,8 @@ export class NodeWork {
     if (this.signal.aborted) return
     if (failure === null) this.#failures.delete(group)
     else this.#failures.set(group, failure)
-    const lines = [...this.#failures].map(([one, why]) => `for group ${one}: ${why}`)
-    this.#parts.report(lines.length === 0 ? null : `pg_dist_node of the coordinator is not right ${lines.join('; ')}`)
+    const failures = [...this.#failures].map(([one, error]) => ({ group: one, error }))
+    this.#parts.report(failures.length === 0 ? null : { failures })
   }
 }
 

@@ -127,7 +127,7 @@ const CASES: readonly Case[] = [
         {
           code: 'data_unusable',
           text: 'its data directory cannot be read: EACCES',
-          facts: { headline: 'its data directory cannot be read', detail: 'EACCES' },
+          facts: { case: 'unreadable', error: 'EACCES' },
         },
       ]),
   },

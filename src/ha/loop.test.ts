@@ -130,7 +130,7 @@ test('an event during a cycle begins the next cycle at once', async () => {
 test('a problem that is reported after a cycle starts the next cycle at once, but one whose text keeps changing does not make the loop spin', async () => {
   const waitsWith = async (textAfter: (cycle: number) => string) => {
     const s = new Scene().primary()
-    const report = (cycle: number) => void s.ha.problems.report('parameter_refused', textAfter(cycle))
+    const report = (cycle: number) => void s.ha.problems.report('certificate_expires', { faults: [textAfter(cycle)] })
     return (await cycles(s, 5, undefined, report)).waits.length
   }
   assert.equal(await waitsWith(() => 'the same'), 3)

@@ -98,9 +98,10 @@ test('a replica that does not stream publishes the timeline that its server repo
 
 test('a problem is published until it is fixed', async () => {
   const s = new Scene().leader('b')
-  s.problems.report('cannot_copy', 'no space left')
+  s.problems.report('cannot_copy', { case: 'failed', error: 'no space left', oldData: null })
+  const text = "no copy of the cluster's data could be made: no space left"
   const data = await memberData(s.ha, never)
-  assert.deepEqual(data['problems'], [{ code: 'cannot_copy', text: 'no space left', reasons: [] }])
+  assert.deepEqual(data['problems'], [{ code: 'cannot_copy', text, reasons: [] }])
   s.problems.report('cannot_copy', null)
   assert.equal('problems' in (await memberData(s.ha, never)), false)
 })

@@ -6,6 +6,7 @@
  * which the manifest cannot take over. A `Provision` pairs a query that shows whether something exists with the
  * statement that creates it.
  */
+
 import type { Client } from 'pg'
 import { errorText } from '../cluster/text/error-text.ts'
 import { applyProvisions, readRoles, serverFacts, setPassword } from '../postgres/bootstrap/provisioning.ts'
@@ -19,6 +20,7 @@ import { copyUserAttributes, isLoginOf, loginProvisions } from './core/databases
 import { fullName, referenceTo } from './core/kubernetes.ts'
 import type { ClusterSpec } from './core/manifest/manifest.ts'
 import { secretOf } from './core/names.ts'
+import type { SqlErrors } from './core/slow-query.ts'
 import { hasHealthyLeader } from './core/steps/rollout.ts'
 import { keepBounds, loginsByDatabase, releaseFormerLogins, sessionsOnMembers } from './database-objects/bounds.ts'
 import type { Observation } from './observation.ts'
@@ -42,21 +44,22 @@ export async function ensureUsersAndDatabases(
   scope: ReconcileScope,
   { leader, members, majorVersion }: Pick<Observation, 'leader' | 'members' | 'majorVersion'>,
   passwords: ReadonlyMap<string, string>,
-): Promise<string | null> {
+): Promise<SqlErrors | null> {
   const { manifest, settings, log, recent } = scope
   if (!hasHealthyLeader(members) || !leader || manifest.spec.standby || !settings.enable_database_access) return null
   const readers = await shadowReaders(scope).catch(errorText)
-  if (typeof readers === 'string') return readers
+  if (typeof readers === 'string') return { text: readers, errors: [readers] }
   // The work is skipped if it has succeeded with the same input within the last minute.
   const input = [manifest.generation, leader.ip, majorVersion, readers, ...passwords, ...manifest.spec.grants]
-  return recent.unlessDone(`${manifest.uid} databases`, input, async () => {
-    const work = new Provisioning()
+  const work = new Provisioning()
+  const text = await recent.unlessDone(`${manifest.uid} databases`, input, async () => {
     await work.attempt('', () =>
       withLeader(scope, leader, passwords, (access) => syncDatabases(scope, access, { passwords, readers }, work)),
     )
     if (work.changes > 0) log.info(`${fullName(manifest)}: ${work.changes} changes to users and databases`)
     return work.failures.length === 0 ? null : `users and databases: ${work.failures.slice(0, FAILURES_MAX).join('; ')}`
   })
+  return text === null ? null : { text, errors: work.failures }
 }
 
 const FAILURES_MAX = 3

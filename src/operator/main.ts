@@ -23,7 +23,7 @@ import { classifyApiAnswer, KubernetesApi } from './api.ts'
 import { checkAdoption } from './check.ts'
 import { Controller } from './controller.ts'
 import { definitions } from './core/kinds/definitions.ts'
-import { asMap, entriesOf } from './core/kinds/field.ts'
+import { asMap, entriesOf, problemText } from './core/kinds/field.ts'
 import { API_VERSION, fullName, referenceTo } from './core/kubernetes.ts'
 import { IMAGE_VERSIONS } from './core/names.ts'
 import { DEFAULT_SETTINGS, parseSettings, type Settings } from './core/settings.ts'
@@ -190,7 +190,8 @@ async function readSettings(
     document = asMap((found.object as JsonObject)[configurationName === '' ? 'data' : 'configuration'])
   }
   const { settings, problems, unknown, refusals } = parseSettings(document, yamlValue)
-  for (const refusal of refusals) log.critical(`Protective setting ${refusal}. The operator does not start.`)
+  for (const refusal of refusals)
+    log.critical(`Protective setting ${problemText(refusal)}. The operator does not start.`)
   if (refusals.length > 0) return null
   if (!settings.enable_finalizers) log.warning('enable_finalizers is false: the volumes of a deleted cluster remain.')
   for (const { key, message } of problems) log.error(`Setting ${key} ${message}. Its default value is used.`)

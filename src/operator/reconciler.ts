@@ -524,7 +524,7 @@ async function runSql(
   const moment = { generation: scope.manifest.generation, nowMs: scope.clock.wallMs() }
   // SQL that has only timed out is a slow query, and counts as a failure only once it is overdue.
   const slowQuery = judgeSlowQuery(failure, report.status, moment)
-  return { failure: slowQuery?.isOverdue === false ? null : failure, slowQuery }
+  return { failure: slowQuery?.isOverdue === false ? null : failure.text, slowQuery }
 }
 
 function rolloutStep(

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { textOf } from '../cluster/problems/wording.ts'
-import { AMCHECK_SINCE, missingPrograms } from '../cluster/reports/missing-program.ts'
+import { problemText } from '../cluster/reports/member-problem.ts'
+import { AMCHECK_SINCE } from '../cluster/reports/missing-program.ts'
 import { runTool } from './tool.ts'
 
 const LIMIT_MS = 60_000
@@ -9,5 +9,5 @@ const LIMIT_MS = 60_000
 export async function missingAmcheck(binDir: string, major: number, signal: AbortSignal): Promise<string | null> {
   if (major < AMCHECK_SINCE) return null
   const { kind } = await runTool([join(binDir, 'pg_amcheck'), '--version'], { limitMs: LIMIT_MS, signal })
-  return kind === 'done' ? null : textOf(missingPrograms(['pg_amcheck'], binDir))
+  return kind === 'done' ? null : problemText('program_missing', { programs: ['pg_amcheck'], binDir })
 }

@@ -69,7 +69,13 @@ export interface RaftGroup {
   /** `raft.partner_addrs` and this member's address. The list still names hosts that have been removed from the group. */
   readonly configured?: readonly string[]
   /** Why this member has not joined the group since it started. */
-  readonly waiting?: string
+  readonly waiting?: RaftWait
+}
+
+export interface RaftWait {
+  readonly because: string
+  /** Its only obstacle is that the group has no leader, so starting other members helps. */
+  readonly lacksOnlyLeader?: true
 }
 
 /** How a member would fare in the election if the leader were lost now. */

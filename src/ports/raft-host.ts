@@ -1,3 +1,4 @@
+import type { Observed } from '../cluster/reports/member-problem.ts'
 import type { Json } from '../cluster/text/json.ts'
 
 /**
@@ -11,7 +12,7 @@ export interface RaftHost {
   describe(): Promise<Json>
   /**
    * The Raft member calls this every second.
-   * @param reason why this host must not run PostgreSQL, or `null` if it may
+   * @param exclusion `null` if this host may run PostgreSQL
    */
-  stopIfGroupReplaced(reason: string | null): void
+  stopIfGroupReplaced(exclusion: Observed<'raft_replaced'> | null): void
 }

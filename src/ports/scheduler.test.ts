@@ -123,12 +123,14 @@ test('a task that asks to be repeated after 500 ms runs at that pace between the
 })
 
 test('a problem that a task returns is reported before the next cycle, is logged once, and stays until a run of the task explicitly clears it', async () => {
-  const outcomes: TaskOutcome[] = [{ problem: 'no file' }, { problem: 'no file' }, {}, { problem: null }]
+  const facts = { error: 'no file' }
+  const text = 'pgBackRest is not configured, so this member cannot archive WAL: no file'
+  const outcomes: TaskOutcome[] = [{ problem: facts }, { problem: facts }, {}, { problem: null }]
   const { scheduler, problems, lines } = agent({ backupStorage: { run: () => outcomes.shift() ?? {} } })
   void scheduler.afterCycle()
   for (const _ of [1, 2, 3]) {
-    assert.deepEqual(problems.list, [{ code: 'backup_unconfigured', text: 'no file' }])
+    assert.deepEqual(problems.list, [{ code: 'backup_unconfigured', text, facts }])
     await scheduler.run('backupStorage')
   }
-  assert.deepEqual([problems.list, lines], [[], ['no file']])
+  assert.deepEqual([problems.list, lines], [[], [text]])
 })

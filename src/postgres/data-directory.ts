@@ -113,8 +113,12 @@ export class LocalDataDirectory implements DataDirectory {
       .write({ kind: 'copy' })
       .catch((error: unknown) => log.warning(errorText(error)))
     await removeDataDirectory(this.path, log).catch((error: unknown) => {
-      const headline = `${this.path} can be neither deleted nor moved aside`
-      problems.report('cannot_copy', { headline, detail: errorText(error), reasons: ['old_data_immovable'] })
+      problems.report('cannot_copy', {
+        case: 'not_removed',
+        path: this.path,
+        error: errorText(error),
+        reasons: ['old_data_immovable'],
+      })
       throw error
     })
     await unfinishedMarker().remove()

@@ -66,7 +66,7 @@ story(
     for (const replica of replicas) {
       await until('the copy has all rows', LIMIT_MS, async () => (await replica.sql('TABLE filler')).length === rows)
       await until('the old data are removed', LIMIT_MS, () => oldData(replica).length === 0)
-      assert.match(replica.logSince(), /The old data are in \S+\.replaced-\S+ until the new copy streams/)
+      assert.match(replica.logSince(), /The old data are in \S+\.replaced-\S+ until the reinitialized member streams/)
     }
     const loggedAt = (member: Member, text: string): string =>
       member

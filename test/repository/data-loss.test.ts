@@ -42,15 +42,14 @@ const ADVISES =
 const ADVISERS: Readonly<Record<string, string>> = {
   'cluster/problems/concluded/sites.ts': 'The DBA chooses the site, and a rejoin keeps the old data.',
   'cluster/problems/reported/dcs.ts': 'A check comes first, and a rejoin keeps the old data.',
-  'cluster/problems/reported/replication.ts': 'A primary has answered in this run of `status`, or a check comes first.',
-  'cluster/problems/reported/server.ts': 'The data are half rewound, and the advice requires a leader.',
+  'cluster/problems/reported/following.ts':
+    "A comparison with the leader's server shows that it has all commits; otherwise the advice begins with a copy.",
+  'cluster/problems/reported/replication.ts': 'A check comes first.',
+  'cluster/problems/reported/server.ts': 'The data are half rewound or half copied, and the advice requires a leader.',
   'ctl/upgrade/prepare.ts': 'It names the condition, which only the DBA can check.',
   'diagnostics/status/advice/actions.ts':
     '`reinit` asks the source again, and sets the old data aside if there is room.',
-  'ha/data/dead-timeline.ts': "A comparison with the leader's server is repeated each minute.",
-  'ha/rebuild/verdict.ts': "The leader's server has all its commits; otherwise the advice begins with a copy.",
   'postgres/bootstrap-marker.ts': 'These are the data of a failed bootstrap.',
-  'postgres/rewind/start-guard.ts': 'The data are half made, and the advice requires a leader.',
   'postgres/wal/wal-place.ts': 'The WAL is lost, and the advice requires a leader.',
   'raft/node/joining.ts': 'The data directory is kept. A standby that follows anyway saves its unreplayed WAL.',
 }

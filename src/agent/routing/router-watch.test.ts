@@ -23,10 +23,9 @@ test('a router that connects only briefly, restarts or is replaced in a rollout 
 
 test('of two routers that have disconnected, only the one that did not announce its shutdown is reported as missing', () => {
   const watch = new RouterWatch()
-  const at = (second: number, ...present: string[]): string | null =>
-    watch.checkPresence(present, (second * 1000) as Instant)
+  const at = (second: number, ...present: string[]) => watch.checkPresence(present, (second * 1000) as Instant)
   at(0, 'a', 'b')
   watch.setLeaving('a', true)
   assert.deepEqual([at(10, 'a', 'b'), at(20)], [null, null])
-  assert.match(String(at(30)), /router on b$/)
+  assert.deepEqual(at(30), { case: 'absent', routers: ['b'] })
 })

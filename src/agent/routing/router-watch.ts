@@ -1,3 +1,4 @@
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 
 /** A shorter presence or absence is ignored, such as that of `router check` or of a router that restarts. */
@@ -21,8 +22,8 @@ export class RouterWatch {
     else this.#leaving.delete(router)
   }
 
-  /** Takes the routers that are connected now. Returns the problem's text if all have gone, and otherwise `null`. */
-  checkPresence(present: readonly string[], now: Instant): string | null {
+  /** Takes the routers that are connected now. Returns the problem if all have gone, and otherwise `null`. */
+  checkPresence(present: readonly string[], now: Instant): Observed<'router_fails'> | null {
     for (const router of this.#leaving)
       if (!present.includes(router) && !this.#last?.names.includes(router)) this.#leaving.delete(router)
     this.#presentSince = present.length === 0 ? null : (this.#presentSince ?? now)
@@ -36,6 +37,6 @@ export class RouterWatch {
     const awayMs = elapsedMs(goneSince, now)
     const missed = this.#last.names.filter((router) => !this.#leaving.has(router))
     if (missed.length === 0 || awayMs < SETTLED_MS || awayMs > REMEMBERED_MS) return null
-    return `no router is connected any more, so its clients do not follow the primary. Unless it was removed on purpose, start matriarch router on ${missed.join(', ')}`
+    return { case: 'absent', routers: missed }
   }
 }

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { ManualClock, settle } from '../../api/testing/clocks.ts'
 import { primarySeen, replicaSeen } from '../../api/testing/fake-agent.ts'
 import type { InstanceState, Role } from '../../cluster/instance.ts'
+import { problemText } from '../../cluster/reports/member-problem.ts'
 import { Routing } from './routing.ts'
 
 const NEVER = new AbortController().signal
@@ -200,7 +201,8 @@ test('the last router is not reported as missing if it has announced its shutdow
     await clock.advance(10_000)
     routing.watchRouters()
     await clock.advance(10_000)
-    return routing.watchRouters()
+    const problem = routing.watchRouters()
+    return problem && problemText('router_fails', problem)
   }
   assert.match(String(await afterLeaving()), /start matriarch router on app1/)
   assert.equal(await afterLeaving(true), null)
@@ -211,7 +213,8 @@ test('the primary reports a router whose PgBouncer is dead at once, and starts a
   const { routing, wakes } = member()
   const report = async (isPoolerFailing: boolean): Promise<string | null> => {
     await routing.pollRouting({ router: 'app1', scope: 's', since: null, waitMs: 0, isPoolerFailing }, NEVER)
-    return routing.watchRouters()
+    const problem = routing.watchRouters()
+    return problem && problemText('router_fails', problem)
   }
   assert.deepEqual([await report(false), wakes.length], [null, 0])
   assert.match(String(await report(true)), /PgBouncer is dead.* on app1/)

@@ -1,3 +1,4 @@
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingState } from '../../cluster/reports/routing.ts'
 import { elapsedMs, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Random } from '../../ports/clock.ts'
@@ -173,14 +174,14 @@ export class Routing implements Routers, RoutingApi {
    * Returns the problem with the routers, if any. Replicas call it in each cycle too, because the next leader has to know of a router that
    * left earlier.
    */
-  watchRouters(): string | null {
+  watchRouters(): Observed<'router_fails'> | null {
     const { present } = this
     const absenceProblem = this.#routerWatch.checkPresence(present, this.#parts.clock.now())
     const isOpen = this.#parts.postgres.role === 'primary' && !this.#parts.facts().isClosed
     const failing = this.#failing.filter((router) => present.includes(router))
     if (!isOpen) return null
     if (failing.length === 0) return absenceProblem
-    return `a router's PgBouncer is dead or out of its control, or one of its ports is taken. Run matriarch router check on ${failing.toSorted().join(', ')}`
+    return { case: 'failing', routers: failing.toSorted() }
   }
 
   /** Asks the connected routers to hold their clients, and waits up to `limitMs` for their answers. `release` ends the hold. */

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { Herd, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
+import { problemText } from '../../cluster/reports/member-problem.ts'
 import { type Instant, later } from '../../cluster/time.ts'
 import type { Ha } from '../../ha/world.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
@@ -29,7 +30,8 @@ test('a backend that gets SIGKILL is journalled once and reported as a crash for
     const outcome = await member.sql.observeNow(never)
     if (outcome.kind === 'observed') seen = outcome.observation
     now = seen?.at ?? now
-    return crashes.sample(ha, seen)
+    const problem = crashes.sample(ha, seen)
+    return problem && problemText('backend_crashed', problem)
   }
   const endBackend = async (signal: NodeJS.Signals): Promise<void> => {
     const pid = Number(await member.ask('SELECT pg_backend_pid()'))
@@ -44,7 +46,7 @@ test('a backend that gets SIGKILL is journalled once and reported as a crash for
 
   await endBackend('SIGKILL')
   await until(async () => (await cycle()) !== null, 'the crash is reported', LIMIT_MS)
-  assert.match(String(crashes.sample(ha, seen)), /killed before 2030-05-01 00:00:00 UTC, which ended all sessions/)
+  assert.match(String(await cycle()), /killed before 2030-05-01 00:00:00 UTC, which ended all sessions/)
   assert.notEqual(await cycle(), null)
   now = later(now, 240_000)
   assert.equal(crashes.sample(ha, seen), null)

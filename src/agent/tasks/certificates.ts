@@ -169,8 +169,8 @@ export class CertificateKeeper implements CertificateApi {
       ['certificate_unusable', errors],
       ['certificate_expires', messagesOf('expiry').filter((message) => !errors.includes(message))],
     ] as const) {
-      const text = [...new Set(messages)].join('; ')
-      if (problems.report(code, text || null)) log.warning(`TLS: ${text}`)
+      const faults = [...new Set(messages)]
+      problems.report(code, faults.length === 0 ? null : { faults }, (text) => log.warning(`TLS: ${text}`))
     }
   }
 

@@ -4,8 +4,8 @@ import { TASKS } from '../../cluster/background-tasks.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { doctorFinding } from '../../cluster/problems/doctor.ts'
 import { connectionRemedy } from '../../cluster/problems/known-errors.ts'
-import { type Wording } from '../../cluster/problems/wording.ts'
-import { AMCHECK_SINCE, type CheckingProgram, missingPrograms } from '../../cluster/reports/missing-program.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
+import { AMCHECK_SINCE, type CheckingProgram } from '../../cluster/reports/missing-program.ts'
 import { BY_ROLE, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
@@ -146,8 +146,9 @@ export class Checkups {
       (errors) => confirmedErrors(errors, config().postgresql.dataDir, tools, signal),
     )
     this.#lastCleanFileCheck = accessFaults.length === 0 && parameterFaults?.length === 0 ? { paths, mark } : null
+    const refused = ha.problems.factsOf('parameter_refused')
     const isReportedElsewhere = (fault: string): boolean =>
-      ha.problems.list.some(({ code, text }) => code === 'parameter_refused' && text.includes(fault))
+      refused?.case === 'broken_files' && refused.faults.some((known) => known.endsWith(fault))
     const faults = [...accessFaults, ...(parameterFaults ?? []).filter((fault) => !isReportedElsewhere(fault))]
     const ignoresReloads = parameterFaults?.some((fault) => /unrecognized|syntax error|could not open/.test(fault))
     const problem = faults.length === 0 ? null : { faults, ignoresReloads: ignoresReloads ?? false }
@@ -198,14 +199,14 @@ export class Checkups {
     return { nextMs: Math.max(TASKS.checkup.everyMs, outcome.databases * PER_DATABASE_MS) }
   }
 
-  async #missingPrograms(): Promise<Wording | null> {
+  async #missingPrograms(): Promise<Observed<'program_missing'> | null> {
     const { ha, config, server } = this.#parts
     const { binName, binDir } = config().postgresql
     const testsBackups = ha.memory.settings.backup && server.ports.sql.serverVersion >= AMCHECK_SINCE * 10000
     const missing: CheckingProgram[] = []
     for (const name of testsBackups ? (['pg_waldump', 'pg_amcheck'] as const) : (['pg_waldump'] as const))
       if ((await realHostProbes.findExecutable(binName[name] ?? name, binDir)) === null) missing.push(name)
-    return missing.length === 0 ? null : missingPrograms(missing, binDir)
+    return missing.length === 0 ? null : { programs: missing, binDir }
   }
 
   /** Tries the login that a diverged member needs on the leader before a rewind or a new copy. Returns the reason if it is refused. */

@@ -71,9 +71,7 @@ function asCoordinator({ config, clock, open, server, log, ha }: Parts, database
     groups: (budget) => store.ask(budget, (one) => one.loadGroups(budget)),
     leads: () => isWritable(ha()),
     retryTimeoutMs: () => ha().memory.settings.retryTimeoutMs,
-    report: (trouble) => {
-      if (ha().problems.report('citus_nodes', trouble)) log.error(String(trouble))
-    },
+    report: (problem) => void ha().problems.report('citus_nodes', problem, (text) => log.error(text)),
   })
   return {
     coordinator: NO_COORDINATOR,

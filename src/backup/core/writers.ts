@@ -59,8 +59,8 @@ export interface ClaimFacts extends Claimant {
  */
 export type WriterVerdict =
   | { readonly kind: 'listed' | 'unused' | 'taken over' | 'needs listing' }
-  /** `untilMs` is the time at which the refusal ends, if the repository stays as it is. */
-  | { readonly kind: 'refused'; readonly reason: string; readonly untilMs?: number }
+  /** `untilMs` is the time at which the refusal ends, if the repository stays as it is. `isForeign`: another cluster has the repository. */
+  | { readonly kind: 'refused'; readonly reason: string; readonly untilMs?: number; readonly isForeign?: true }
 
 const USE_OWN_REPOSITORY = 'give this cluster a repository of its own'
 const IF_OWN_REMEDY =
@@ -145,7 +145,7 @@ function hasLastWriterEnded({ endedWriter, repository, use }: ClaimFacts): boole
 
 function refused(detail: string, untilMs?: number): WriterVerdict {
   const reason = `this cluster is a copy, and the repository is another cluster's: ${detail}`
-  return { kind: 'refused', reason, ...(untilMs === undefined ? {} : { untilMs }) }
+  return { kind: 'refused', reason, isForeign: true, ...(untilMs === undefined ? {} : { untilMs }) }
 }
 
 /**

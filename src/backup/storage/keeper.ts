@@ -95,7 +95,7 @@ export class StorageKeeper implements BackupStorageApi {
   async run(): Promise<TaskOutcome> {
     const facts = this.#parts.facts()
     this.#failure = await this.#install(facts).catch(errorText)
-    const problem = this.#failure && `pgBackRest is not configured, so this member cannot archive WAL: ${this.#failure}`
+    const problem = this.#failure === null ? null : { error: this.#failure }
     return managedFile(facts.plan) === null ? { problem, nextMs: NEVER_MS } : { problem, failed: problem !== null }
   }
 

@@ -1,7 +1,7 @@
 /* What an entry of the table of problems (table.ts) consists of. */
 import * as v from 'valibot'
 import type { Loss, Remedy, Severity } from '../reports/problem.ts'
-import { line as lineOf, type Output, object, type Schema } from '../text/schema.ts'
+import { lazy, line as lineOf, type Output, object, type Schema, tagged } from '../text/schema.ts'
 import type { Action } from './actions.ts'
 import type { Wording } from './wording.ts'
 
@@ -126,19 +126,61 @@ export function reported<const Entries extends v.ObjectEntries, const Reason ext
   return { ...kind, facts: object(facts) as Schema as Schema<FactsOf<Entries>> }
 }
 
-/** A problem with so many cases that the code which tells them apart also words them. Its facts are the parts of its sentence. */
-export function worded<const Reason extends string = never>(
-  kind: Reported<Wording, Reason>,
-): Reported<Wording, Reason> {
-  return kind
+/** One of the ways in which a problem shows. */
+interface Case<Facts> {
+  readonly entries: v.ObjectEntries
+  say(facts: Facts): Wording | string
+}
+
+export function when<const Entries extends v.ObjectEntries>(
+  entries: Entries,
+  say: (facts: FactsOf<Entries>) => Wording | string,
+): Case<FactsOf<Entries>> {
+  return { entries, say }
+}
+
+type Cases = Readonly<Record<string, Case<object>>>
+type FactsOfCases<All extends Cases> = {
+  [Name in keyof All]: { readonly case: Name } & Parameters<All[Name]['say']>[0]
+}[keyof All]
+
+/** A problem whose cases have different facts and sentences. The fact `case` names one. */
+export function reportedInCases<const All extends Cases, const Reason extends string = never>(
+  cases: All,
+  kind: Reported<FactsOfCases<All>, Reason>,
+): Reported<FactsOfCases<All>, Reason> & Sentence<FactsOfCases<All>> {
+  const entries = Object.fromEntries(Object.entries(cases).map(([name, one]) => [name, one.entries]))
+  return {
+    ...kind,
+    facts: lazy(() => tagged('case', entries)) as Schema as Schema<FactsOfCases<All>>,
+    say: (facts) => (cases[facts.case] as Case<object>).say(facts),
+  }
+}
+
+/** A problem that arrives only as a text, which is shown as it came. */
+export function relayed(kind: Reported<never, never>): Reported<never, never> & Sentence<never> {
+  return { ...kind, facts: v.never(), say: (facts) => facts }
 }
 
 /** The types of facts that members publish. */
 export const line = lineOf(300)
-export const lines = v.pipe(
-  v.array(line),
-  v.transform((all): readonly string[] => all.slice(0, 30)),
-)
+export const lines = several(line)
+/** An error or a finding that the sentence quotes. */
+export const quote = lineOf(1000)
+/** Milliseconds since 1970, in the range that can be printed. */
+export const moment = v.pipe(v.number(), v.minValue(0), v.maxValue(8e15))
+
+/** A fact that chooses one of these texts. */
+export function keyOf<const Key extends string>(texts: Readonly<Record<Key, unknown>>): Schema<Key> {
+  return v.picklist(Object.keys(texts) as Key[])
+}
+
+export function several<Item extends Schema>(item: Item): Schema<readonly Output<Item>[]> {
+  return v.pipe(
+    v.array(item),
+    v.transform((all) => all.slice(0, 30) as readonly Output<Item>[]),
+  )
+}
 
 /** A finding of `doctor`. `unknown` means that a check could not run. Its wording's advice is its remedy. */
 export interface Checked<Facts> extends ManualEntry {

@@ -24,12 +24,17 @@ test('each code has one entry, with a meaning and a remedy in whole sentences, a
 
 test('a member key has a short text that keeps the advice, and only the REST answer has the whole error', () => {
   const detail = 'error '.repeat(100).trim()
-  const list = [memberProblem('cannot_rewind', { headline: 'it cannot follow', detail, advice: 'Keep its data' })]
+  const list = [
+    memberProblem('cannot_rewind', { case: 'cannot_follow', error: detail, risk: null, hasCopySource: true }),
+  ]
   const [inKey] = parseProblems(problemsJson(list)['problems'])
   assert.deepEqual(Object.keys(inKey ?? {}), ['code', 'text', 'reasons'])
-  assert.match(inKey?.text ?? '', /^(?=.{1,300}$)it cannot follow: error .*Keep its data$/)
+  assert.match(inKey?.text ?? '', /^(?=.{1,300}$)it cannot follow the leader: error .*matriarchctl reinit$/)
   const [answered = assert.fail()] = parseProblems(problemsJson(list, { withFacts: true })['problems'])
-  assert.equal(describe(answered, AROUND).text, `it cannot follow: ${detail}. Keep its data`)
+  assert.equal(
+    describe(answered, AROUND).text,
+    `it cannot follow the leader: ${detail}. Reinitialize it: matriarchctl reinit`,
+  )
 })
 
 test('a problem without facts, or with facts of another form, is shown as it came', () => {
@@ -41,8 +46,10 @@ test('a problem without facts, or with facts of another form, is shown as it cam
 })
 
 test('whatever facts a member sends, its problem can be described, sent and read back', () => {
-  const names = ['headline', 'detail', 'advice', 'joint', 'error', 'names', 'count', 'slots', 'limit', 'of', 'lack']
-  const facts = fc.dictionary(fc.constantFrom(...names), fc.oneof(fc.string(), fc.jsonValue()))
+  const names = ['error', 'faults', 'file', 'sinceMs', 'noticedMs', 'names', 'count', 'slots', 'limit', 'of', 'lack']
+  const cases = fc.constantFrom('fatal', 'error', 'stalled', 'paused', 'broken_files', 'upkeep', 'constructor')
+  const fields = fc.dictionary(fc.constantFrom(...names), fc.oneof(fc.string(), fc.double(), fc.jsonValue()))
+  const facts = fc.tuple(cases, fields).map(([name, others]) => ({ case: name, ...others }))
   const published = fc.record({ code: fc.constantFrom(...PROBLEM_CODES), facts, subjects: fc.jsonValue() })
   fc.assert(
     fc.property(published, (sent) => {

@@ -1,3 +1,4 @@
+import { isObject } from '../text/json.ts'
 import type { DivergedWal } from '../wal/diverged-wal.ts'
 import type { LongActionKind } from './long-action.ts'
 import type { FailoverBlocker, StallCause } from './progress.ts'
@@ -261,6 +262,12 @@ interface MemberAsked {
   readonly detail:
     | { readonly answer: 'unreachable' }
     | { readonly lsn: number; readonly inRecovery: boolean; readonly timeline: number | null }
+}
+
+/** Whether a step is a `MemberAsked`, or a summary of several, and no request for the leader lock. */
+export function isMemberAsked({ kind, detail }: { readonly kind: string; readonly detail?: unknown }): boolean {
+  if (kind !== 'asked' || !isObject(detail)) return false
+  return 'lsn' in detail || detail['answer'] === 'unreachable' || detail['answer'] === 'reachable'
 }
 
 /** `what` is the member that might take over. */

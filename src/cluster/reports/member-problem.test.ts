@@ -4,27 +4,28 @@ import { MemberProblems, PROBLEM_CODES, parseProblems, problemsJson } from './me
 
 test('a problem is listed once, a newer text replaces it, and it disappears when it is resolved', () => {
   const problems = new MemberProblems()
-  problems.report('cannot_rewind', 'pg_rewind is missing')
-  problems.report('access_file_refused', 'line 3')
-  problems.report('access_file_refused', 'line 4')
+  problems.report('dcs_outdated', { objection: 'the DCS is older' })
+  problems.report('certificate_unusable', { faults: ['key 3'] })
+  problems.report('certificate_unusable', { faults: ['key 4'] })
   assert.deepEqual(problems.list, [
-    { code: 'access_file_refused', text: 'line 4' },
-    { code: 'cannot_rewind', text: 'pg_rewind is missing', reasons: [] },
+    { code: 'certificate_unusable', text: 'key 4', facts: { faults: ['key 4'] } },
+    { code: 'dcs_outdated', text: 'the DCS is older', facts: { objection: 'the DCS is older' } },
   ])
   const before = problems.list
-  problems.report('cannot_rewind', 'pg_rewind is missing')
+  problems.report('dcs_outdated', { objection: 'the DCS is older' })
   assert.equal(problems.list, before, 'nothing new: the same list')
-  problems.report('cannot_rewind', null)
-  problems.report('access_file_refused', null)
+  problems.report('dcs_outdated', null)
+  problems.report('certificate_unusable', null)
   assert.deepEqual(problemsJson(problems.list), {})
 })
 
 test('published problems are parsed back unchanged', () => {
   const problems = new MemberProblems()
-  problems.report('parameter_refused', 'work_mem\n= many')
-  const published = problemsJson(problems.list)
-  assert.deepEqual(published, { problems: [{ code: 'parameter_refused', text: 'work_mem = many', reasons: [] }] })
-  assert.deepEqual(parseProblems(published['problems']), problems.list)
+  problems.report('backup_fails', { case: 'upkeep', error: 'expire\nfailed' })
+  assert.deepEqual(problemsJson(problems.list), {
+    problems: [{ code: 'backup_fails', text: 'expire failed', reasons: [] }],
+  })
+  assert.deepEqual(parseProblems(problemsJson(problems.list, { withFacts: true })['problems']), problems.list)
 })
 
 test('problems from the DCS are limited in number and length, and malformed ones are ignored', () => {
@@ -44,10 +45,9 @@ function received(...report: Parameters<MemberProblems['report']>): readonly str
 }
 
 test('a problem has only the reasons that it publishes, whatever its text says', () => {
-  assert.deepEqual(received('cannot_rewind', { headline: 'other words', reasons: ['new_copy_helps'] }), [
-    'new_copy_helps',
-  ])
-  assert.deepEqual(received('cannot_rewind', 'A new copy helps: matriarchctl reinit'), [])
+  assert.deepEqual(received('cannot_rewind', { case: 'paused', reasons: ['new_copy_helps'] }), ['new_copy_helps'])
+  const advisesReinit = { case: 'cannot_follow', error: 'x', risk: null, hasCopySource: true } as const
+  assert.deepEqual(received('cannot_rewind', advisesReinit), [])
 })
 
 test('a reason that is unknown, malformed or of another code is left out', () => {

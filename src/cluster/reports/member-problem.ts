@@ -3,10 +3,9 @@
 import * as v from 'valibot'
 import type { Reported, Sentence } from '../problems/kind.ts'
 import { REPORTED } from '../problems/reported/index.ts'
-import { shortTextOf, textOf, WORDING, type Wording, wordingOf } from '../problems/wording.ts'
+import { shortTextOf, textOf, type Wording, wordingOf } from '../problems/wording.ts'
 import type { JsonObject } from '../text/json.ts'
 import { json, line, listOf, nonEmptyText, object, or, orAbsent, read, text } from '../text/schema.ts'
-import { inOneLine } from '../text/values.ts'
 import { type Severity } from './problem.ts'
 
 type Table = typeof REPORTED
@@ -16,13 +15,8 @@ export const PROBLEM_CODES = Object.keys(REPORTED) as readonly ProblemCode[]
 type ReasonOf<Code extends ProblemCode> = NonNullable<Table[Code]['reasons']>[number]
 
 /** What the code that observes a problem has to say about it. */
-type FactsOf<Code extends ProblemCode> = Code extends unknown
-  ? (Table[Code] extends Sentence<infer Facts> ? Facts : Wording) & { readonly reasons?: readonly ReasonOf<Code>[] }
-  : never
-
-/** For a problem that its observer words, a plain text is its headline. */
 export type Observed<Code extends ProblemCode> = Code extends unknown
-  ? FactsOf<Code> | (Table[Code] extends Sentence<unknown> ? never : string)
+  ? Parameters<Table[Code]['say']>[0] & { readonly reasons?: readonly ReasonOf<Code>[] }
   : never
 
 export interface MemberProblem {
@@ -40,7 +34,7 @@ export interface MemberProblem {
 const TEXT_MAX = 300
 const SUBJECTS = v.pipe(v.array(line(100)), v.maxLength(12))
 
-export function reportedKind(code: ProblemCode): Reported<JsonObject, string> & Partial<Sentence<JsonObject>> {
+export function reportedKind(code: ProblemCode): Reported<JsonObject, string> & Sentence<JsonObject> {
   return REPORTED[code]
 }
 
@@ -60,18 +54,21 @@ export function closesSite({ code }: Pick<MemberProblem, 'code'>): boolean {
 }
 
 export function reportedWording({ code, text, facts }: Pick<MemberProblem, 'code' | 'text' | 'facts'>): Wording {
-  return wordingOf(facts ? (reportedKind(code).say?.(facts) ?? (facts as Wording)) : text)
+  return wordingOf(facts ? reportedKind(code).say(facts) : text)
+}
+
+export function problemWording<Code extends ProblemCode>(code: Code, observed: Observed<Code>): Wording {
+  return wordingOf(reportedKind(code).say(observed as JsonObject))
 }
 
 /** The text for the log, which is not cut. */
 export function problemText<Code extends ProblemCode>(code: Code, observed: Observed<Code>): string {
-  return typeof observed === 'string' ? observed : textOf(reportedWording({ code, text: '', facts: observed }))
+  return textOf(problemWording(code, observed))
 }
 
 export function memberProblem<Code extends ProblemCode>(code: Code, observed: Observed<Code>): MemberProblem {
-  if (typeof observed === 'string') return checked({ code, text: inOneLine(observed, TEXT_MAX), reasons: [] })
   const { reasons = [], ...facts } = observed as JsonObject & Pick<MemberProblem, 'reasons'>
-  const text = shortTextOf(reportedWording({ code, text: '', facts }), TEXT_MAX)
+  const text = shortTextOf(problemWording(code, observed), TEXT_MAX)
   return checked({ code, text, reasons, facts, subjects: reportedKind(code).subjects?.(facts) })
 }
 
@@ -84,10 +81,9 @@ function checked(given: {
   readonly facts?: unknown
 }): MemberProblem {
   const { code, text } = given
-  const kind = reportedKind(code)
   const reasons = given.reasons && REPORTED[code].reasons?.filter((one) => given.reasons?.includes(one))
   const subjects = given.subjects === undefined ? null : read(SUBJECTS, given.subjects)
-  const facts = given.facts === undefined || code === 'other' ? null : read(kind.facts ?? WORDING, given.facts)
+  const facts = given.facts === undefined ? null : read(reportedKind(code).facts, given.facts)
   return { code, text, ...(reasons && { reasons }), ...(subjects && { subjects }), ...(facts && { facts }) }
 }
 
@@ -100,6 +96,10 @@ export class MemberProblems {
   /** In the order of the table. The list is replaced and never changed, so a caller may keep it and compare it later. */
   get list(): readonly MemberProblem[] {
     return this.#list
+  }
+
+  factsOf<Code extends ProblemCode>(code: Code): Observed<Code> | null {
+    return (this.#list.find((one) => one.code === code)?.facts as Observed<Code> | undefined) ?? null
   }
 
   /**

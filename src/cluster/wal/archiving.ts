@@ -4,7 +4,6 @@
  */
 import { type Observed } from '../reports/member-problem.ts'
 import { quoteLiteral } from '../text/sql.ts'
-import { printUtcSeconds } from '../text/timestamp.ts'
 import type { Lsn } from './lsn.ts'
 import { type Timeline, timelineHex } from './timeline.ts'
 import { SEGMENT_NAME, segmentName, segmentNumber } from './wal-segment.ts'
@@ -161,20 +160,13 @@ export function archivingOf(
 }
 
 /**
- * Returns the text of the archiving problem, or `null` if archiving works. The text does not change while the fault lasts.
+ * Returns `null` if archiving works. The facts do not change while the fault lasts.
  * @param error what `archive_command` has printed
  */
 export function archivingProblem(archiving: Archiving | null, error: string | null): Observed<'archive_fails'> | null {
   if (!archiving || archiving.state === 'working') return null
   const { file, lastArchivedMs, sinceMs } = archiving
-  const headline = 'WAL is not archived'
-  if (error !== null) return { headline, detail: `archive_command fails for ${file}: ${error}` }
-  const effect = 'Until it is fixed the disk fills up, and backups lack what is written now'
-  if (archiving.state !== 'failing') {
-    const detail = `none since ${printUtcSeconds(sinceMs)}, although nothing is refused: archive_command hangs, or is empty`
-    return { headline, detail, advice: effect }
-  }
-  const last = lastArchivedMs === null ? '' : `; the last file was archived at ${printUtcSeconds(lastArchivedMs)}`
-  const detail = `archive_command fails for ${file}${last}`
-  return { headline, detail, advice: `The log of PostgreSQL says why. ${effect}`, reasons: ['cause_in_log'] }
+  if (error !== null) return { case: 'error', file, error }
+  if (archiving.state !== 'failing') return { case: 'stalled', sinceMs }
+  return { case: 'unknown_error', file, lastArchivedMs, reasons: ['cause_in_log'] }
 }

@@ -1,6 +1,6 @@
 import { dirname } from 'node:path'
-import { textOf } from '../../cluster/problems/wording.ts'
-import { AMCHECK_SINCE, type CheckingProgram, missingPrograms } from '../../cluster/reports/missing-program.ts'
+import { problemText } from '../../cluster/reports/member-problem.ts'
+import { AMCHECK_SINCE, type CheckingProgram } from '../../cluster/reports/missing-program.ts'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
@@ -31,7 +31,8 @@ export async function machineWarnings(local: LocalConfiguration, world: HostProb
   const major = Number(/\d+/.exec((postgres && (await world.versionOf(postgres))) ?? '')?.[0] ?? 0)
   const needed: readonly CheckingProgram[] = major >= AMCHECK_SINCE ? ['pg_waldump', 'pg_amcheck'] : ['pg_waldump']
   for (const name of postgres === null ? [] : needed)
-    if ((await has(name)) === null) add(['postgresql', 'bin_dir'], textOf(missingPrograms([name], directory)))
+    if ((await has(name)) === null)
+      add(['postgresql', 'bin_dir'], problemText('program_missing', { programs: [name], binDir: directory }))
   const dataDir = textAt(document, ['postgresql', 'data_dir'])
   const existingDirectory = dataDir === '' ? null : await nearestExistingDirectory(dataDir, world)
   if (existingDirectory !== null && !(await world.isWritable(existingDirectory)))

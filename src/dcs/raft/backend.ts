@@ -66,7 +66,7 @@ export class MemberBackend implements Backend {
     // `arrival` says whether this member has joined the group, or else why it still waits.
     const { membership, joinProgress: arrival } = this.#node
     const configured = [...new Set([membership.self, ...this.#options.partners])]
-    return { ...membership, configured, ...(arrival.kind === 'arrived' ? {} : { waiting: arrival.reason }) }
+    return { ...membership, configured, ...(arrival.kind === 'arrived' ? {} : { waiting: arrival.wait }) }
   }
 
   get local(): LocalKeys {

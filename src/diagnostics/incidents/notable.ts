@@ -1,3 +1,4 @@
+import { isMemberAsked } from '../../cluster/reports/journal-event.ts'
 import { isStep, type JournalEvent } from './events.ts'
 
 /**
@@ -28,7 +29,7 @@ export function isNotable(event: JournalEvent): boolean {
   if (event.kind === 'saw') return event.what !== 'REST request' && event.what !== 'commits wait for a standby'
   if (event.kind !== 'asked') return true
   // The `considered` events already show each member's WAL position.
-  if (event.what.startsWith('status of')) return false
+  if (isMemberAsked(event)) return false
   return event.what !== 'renew lock' || event.detail.answer !== 'done'
 }
 

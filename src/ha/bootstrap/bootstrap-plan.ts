@@ -10,9 +10,8 @@
 
 import { type Member, raftAddressOf } from '../../cluster/keys/member.ts'
 import { type ClusterView, isLocked, isSystemIdentifier } from '../../cluster/keys/view.ts'
-import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
+import { type MemberProblem, type Observed, problemWording } from '../../cluster/reports/member-problem.ts'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
-import { namesText } from '../../cluster/text/quantities.ts'
 
 /**
  * `absent`: the DCS has no `initialize` key. `claimed`: the key is empty, because a member is creating the cluster. `leaderless`: the cluster exists,
@@ -62,7 +61,7 @@ export function whyAbandonBootstrap({ view, holdsLock, system, earlierData }: Ri
     return 'Another member has initialized the cluster meanwhile'
   // Another member's earlier data end the attempt only as long as this member has neither taken the lock nor published its system identifier.
   return !hasSystemIdentifier && !holdsLock && earlierData?.kind === 'data'
-    ? `Cancelling bootstrap: ${earlierData.text}`
+    ? `Cancelling bootstrap: ${obstacleText(earlierData)}`
     : null
 }
 
@@ -105,9 +104,11 @@ export interface BootstrapObstacle {
   /** `data`: a member shows a sign of an earlier cluster. `absent`: there may be data or not, so the administrator may overrule the obstacle. */
   readonly kind: 'data' | 'absent'
   readonly member: string | null
-  readonly text: string
-  readonly advice?: string
-  readonly reason?: 'members_absent'
+  readonly problem: Observed<'bootstrap_waits'>
+}
+
+export function obstacleText({ problem }: BootstrapObstacle): string {
+  return problemWording('bootstrap_waits', problem).detail ?? ''
 }
 
 /** Why no new cluster may be created; `null`: it may. */
@@ -115,29 +116,22 @@ export function bootstrapObstacle({ name, members, listed, ownProblems }: Earlie
   const others = members.filter((member) => member.name !== name)
   // An agent publishes the role `uninitialized` if its data directory is empty.
   const holder = others.find(({ data }) => data.role !== null && data.role !== 'uninitialized')
-  if (holder) return { kind: 'data', member: holder.name, text: `${holder.name} has data` }
+  if (holder) return { kind: 'data', member: holder.name, problem: { case: 'has_data', member: holder.name } }
   const problems = [...ownProblems, ...members.flatMap(({ data }) => data.problems)]
   if (problems.some(({ code }) => code === 'raft_outsider'))
-    return { kind: 'data', member: null, text: 'a member has the Raft log of an earlier group, and may have its data' }
+    return { kind: 'data', member: null, problem: { case: 'earlier_raft_log' } }
   const unreadable = others.find(
     (member) =>
       listed.some((entry) => matchesEntry(member, entry)) &&
       member.data.problems.some(({ code }) => code === 'data_unusable'),
   )
   if (unreadable)
-    return { kind: 'data', member: unreadable.name, text: `${unreadable.name} cannot read its data directory` }
+    return { kind: 'data', member: unreadable.name, problem: { case: 'unreadable', member: unreadable.name } }
   if (problems.some(({ code }) => code === 'old_data_kept'))
-    return {
-      kind: 'absent',
-      member: null,
-      text: 'a member has data that were set aside for a copy',
-      advice: 'Stop its agent, and move them back',
-    }
+    return { kind: 'absent', member: null, problem: { case: 'old_data' } }
   const absent = listed.filter((entry) => entry !== name && !members.some((member) => matchesEntry(member, entry)))
   if (absent.length === 0) return null
-  const [is, its] = absent.length === 1 ? ['is', 'its agent'] : ['are', 'their agents']
-  const text = `${namesText(absent)} ${is} absent and may hold the data of an earlier cluster`
-  return { kind: 'absent', member: null, text, advice: `Waiting for ${its} to start`, reason: 'members_absent' }
+  return { kind: 'absent', member: null, problem: { case: 'absent', members: absent, reasons: ['members_absent'] } }
 }
 
 function matchesEntry({ name, data }: Member, entry: string): boolean {

@@ -41,6 +41,7 @@ import {
   bootstrapObstacle,
   chooseSource,
   nextStep,
+  obstacleText,
   stageOf,
   whyAbandonBootstrap,
 } from './bootstrap-plan.ts'
@@ -106,18 +107,14 @@ function mustWaitForData(c: Cycle): boolean {
   const { memory, settings, clock } = c
   const obstacle = signOfEarlierData(c)
   // The configuration is judged last, because a member of an existing cluster must not be told to change its passwords.
-  const cause = obstacle?.text ?? c.bootstrap.refusal(Boolean(settings.standbyCluster))
-  const advised = {
-    ...(obstacle?.advice && { advice: obstacle.advice }),
-    reasons: obstacle?.reason ? [obstacle.reason] : [],
-  }
-  const problem = cause === null ? null : { headline: 'No new cluster is created', detail: cause, ...advised }
+  const refusal = obstacle ? null : c.bootstrap.refusal(Boolean(settings.standbyCluster))
+  const problem = obstacle?.problem ?? (refusal === null ? null : ({ case: 'refused', because: refusal } as const))
   c.problems.report('bootstrap_waits', problem, (text) => c.log.warning(text))
   const wasInitialized = isSystemIdentifier(memory.store.lastLeaderView?.initialize ?? null)
   const missingSince = memory.bootstrap.missingSince ?? (wasInitialized ? clock.now() : null)
   updateBootstrap(memory, { missingSince })
   const mustWait = missingSince !== null && elapsedMs(missingSince, clock.now()) < settings.ttlMs
-  if (!obstacle && !mustWait) return cause !== null
+  if (!obstacle && !mustWait) return refusal !== null
   // An absent member is no sign of data.
   if (obstacle?.kind !== 'absent')
     journalSeen(c, 'no initialize key, yet there may be data', { member: obstacle?.member ?? null })
@@ -162,7 +159,7 @@ async function refusalOfRequest(
   if (c.actions.running) return `${c.actions.running.text} is in progress`
   if ((await c.dataDirectory.inspect()).kind !== 'empty') return `the data directory of ${c.name} is not empty`
   const obstacle = signOfEarlierData(c)
-  return obstacle?.kind === 'data' ? obstacle.text : c.bootstrap.refusal(Boolean(c.settings.standbyCluster))
+  return obstacle?.kind === 'data' ? obstacleText(obstacle) : c.bootstrap.refusal(Boolean(c.settings.standbyCluster))
 }
 
 /**
@@ -249,7 +246,10 @@ async function attemptFacts(c: Cycle): Promise<AttemptFacts> {
 async function publishNewCluster(c: Cycle, identifier: string): Promise<CycleResult> {
   const { memory, settings, callbacks, postgres, name, clock } = c
   if (!(await c.fence.activate(later(clock.now(), settings.ttlMs), settings.ttlMs)))
-    return giveUp(c, 'The watchdog or the lease guard could not be armed, so this member cannot lead the new cluster')
+    return giveUp(
+      c,
+      'The watchdog or the lease guard could not be activated, so this member cannot lead the new cluster',
+    )
   // With `all`, the keys that the view already shows are written too, so that a write that got no answer is repeated.
   const keysWritten = await writeClusterKeys(c, 'all')
   if (keysWritten === 'refused') return result('initialize-lost')

@@ -58,7 +58,7 @@ export async function examineDirectory(c: DiskScope & Pick<Cycle, 'problems'>): 
   // This clears the problem `data_unusable`, unless the disk hangs and so shows nothing.
   if (disk.kind !== 'hanging' && problem?.code !== 'data_unusable') problems.report('data_unusable', null)
   if (problem)
-    problems.report(problem.code, problem.wording, (text) => log.error(`This member cannot be started: ${text}`))
+    problems.report(problem.code, problem.facts, (text) => log.error(`This member cannot be started: ${text}`))
   return verdict
 }
 

@@ -10,7 +10,7 @@
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { type ClusterView, isLocked, isSystemIdentifier } from '../../cluster/keys/view.ts'
 import { upgradeSystems } from '../../cluster/partner-site.ts'
-import { type Wording } from '../../cluster/problems/wording.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import type { MarkedWork } from '../../ports/postgres-recovery.ts'
 import { type CycleResult, fatal, result } from '../messages.ts'
@@ -52,18 +52,13 @@ export interface Obstacle {
 
 export interface DataDirectoryVerdict {
   readonly obstacle: Obstacle | null
-  readonly problem?: { readonly code: 'data_unusable' | 'foreign_data'; readonly wording: Wording }
+  readonly problem?:
+    | { readonly code: 'data_unusable'; readonly facts: Observed<'data_unusable'> }
+    | { readonly code: 'foreign_data'; readonly facts: Observed<'foreign_data'> }
   /** Lines for the log. */
   readonly notes?: readonly (readonly [level: 'warning' | 'error' | 'critical', text: string])[]
   /** The system identifier to write to the `initialize` key, which makes it the cluster's. */
   readonly registers?: string
-}
-
-const INCOMPLETE = {
-  headline: 'pg_controldata finds no database in its data directory',
-  detail: 'the copy is incomplete or damaged, or postgresql.bin_dir is wrong',
-  advice:
-    'Check the kernel log for disk errors first. It may hold the real data: see docs/data-safety.md before you replace it',
 }
 
 export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
@@ -83,7 +78,7 @@ export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
       // A running server may take writes, so its lock is not released.
       return {
         obstacle: { outcome: result('system-id-invalid'), releasesLock: holdsLock && !facts.isRunning },
-        problem: { code: 'data_unusable', wording: INCOMPLETE },
+        problem: { code: 'data_unusable', facts: { case: 'no_database' } },
       }
     case 'unfinished': {
       if (paused)
@@ -102,10 +97,7 @@ export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
       const next = result('directory-inaccessible', disk.reason)
       return {
         obstacle: { ...releasingLock(result('lock-released-directory-inaccessible'), next), server: 'stop' },
-        problem: {
-          code: 'data_unusable',
-          wording: { headline: 'its data directory cannot be read', detail: disk.reason },
-        },
+        problem: { code: 'data_unusable', facts: { case: 'unreadable', error: disk.reason } },
         notes: [
           ['error', `The agent cannot read the data directory. Check its mount, owner and permissions: ${disk.reason}`],
         ],
@@ -165,15 +157,9 @@ function foreignDataStanding(
         ],
       ],
     }
-  const wording = {
-    headline: 'system ID mismatch',
-    detail: `its data is of ${system}, the cluster is ${initialize}`,
-    advice:
-      'It stays out, and may hold the real data: do not empty or reinitialize it. Find out which is the right one: see "Another system identifier" in docs/disaster-recovery.md',
-  }
   return {
     obstacle: { outcome: fatal('system-id-mismatch') },
-    problem: { code: 'foreign_data', wording },
+    problem: { code: 'foreign_data', facts: { own: system, cluster: String(initialize) } },
     notes: [['critical', `system ID mismatch, node ${name} belongs to a different cluster: ${both}`]],
   }
 }

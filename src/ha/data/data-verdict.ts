@@ -42,7 +42,9 @@ export function judgeData({ local, leader, found, isOtherSystem, isWalReadable, 
 }
 
 /** Whether the data may hold commits that the leader lacks. A new copy never deletes such data. */
-export function mayHoldRealData(verdict: DataVerdict | undefined): boolean {
+export function mayHoldRealData(
+  verdict: DataVerdict | undefined,
+): verdict is Exclude<DataVerdict, 'replaceable' | 'unproven'> {
   return verdict === 'other-system' || verdict === 'unreadable-wal' || verdict === 'more-wal' || verdict === 'other-wal'
 }
 
@@ -52,24 +54,4 @@ export function mayHoldRealData(verdict: DataVerdict | undefined): boolean {
  */
 export function needsOperatorToReplace(verdict: DataVerdict | undefined): boolean {
   return verdict === 'other-system' || verdict === 'unreadable-wal'
-}
-
-const RISK_TEXTS: Readonly<Record<Exclude<DataVerdict, 'replaceable'>, string>> = {
-  'other-system': "the leader's system identifier differs",
-  'unreadable-wal': 'its WAL is unreadable',
-  'more-wal': 'it has more WAL than the leader',
-  'other-wal': "its WAL differs from the leader's",
-  unproven: 'nothing proves that the leader has its commits',
-}
-
-/**
- * What to do about a member that cannot follow. A remedy that gives up its data, such as `reinit`, is advised only if they are `replaceable`.
- * @param advice what helps if its data are replaceable
- */
-export function adviceOn(verdict: DataVerdict | undefined, advice: string): string {
-  return verdict === 'replaceable' ? advice : `It ${realDataWarning(verdict ?? 'unproven')}`
-}
-
-export function realDataWarning(verdict: keyof typeof RISK_TEXTS): string {
-  return `may hold the real data: ${RISK_TEXTS[verdict]}. Copy its data directory, then see docs/data-safety.md`
 }

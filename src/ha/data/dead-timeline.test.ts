@@ -75,7 +75,7 @@ test('a server that fails to start for a reason other than divergence is not rep
   ] as const) {
     const s = new Scene().leader('b').stopped('shut down')
     s.server.starts = false
-    s.problems.report('cannot_start', 'PostgreSQL does not start: FATAL: could not create any TCP/IP sockets')
+    s.problems.report('cannot_start', { case: 'fatal', error: 'FATAL: could not create any TCP/IP sockets' })
     Object.assign(s.ha.recovery, { rewindObstacle: async () => obstacle })
     for (let i = 0; i < 3; i++) await s.cycle()
     assert.match(s.problems.list.find(({ code }) => code === 'cannot_rewind')?.text ?? '', told)

@@ -1,6 +1,6 @@
 /**
  * A standby that has WAL beyond the point where the cluster left its timeline is on a dead timeline: it cannot stream, and shows rows that the
- * cluster has lost. This file detects that, and words the problem `cannot_rewind`, which tells the operator why the agent has not repaired it. A
+ * cluster has lost. This file detects that, and reports the problem `cannot_rewind`, which tells the operator why the agent has not repaired it. A
  * repair is a rewind, or a new copy of the data.
  */
 import { clusterTimeline, isSkippedTimeline, sharedWalEnd } from '../../cluster/keys/history.ts'
@@ -12,11 +12,9 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import { streamedTimeline, walPosition } from '../local-server.ts'
 import type { Ha } from '../world.ts'
 import { awaitsRepair } from './comparison-plan.ts'
-import { adviceOn, mayHoldRealData } from './data-verdict.ts'
+import { mayHoldRealData } from './data-verdict.ts'
 import { clearFailedRepair, repairAwaitsResume } from './divergence.ts'
 
-/** The advice where `reinit` is refused: on a leader, and in a cluster without one. */
-const NO_SOURCE = 'No leader to copy from: see docs/backups.md'
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
 
 /**
@@ -53,51 +51,30 @@ export function reportDeadTimeline(ha: Pick<Ha, 'name' | 'memory' | 'log' | 'pos
   problems.report('cannot_rewind', problem, (text) => log.error(`This member is not repaired: ${text}`))
 }
 
-/**
- * The text of the problem, with advice that depends on whether the data may be replaced; `null`: there is nothing to report. The first case that
- * applies words it: the repair waits for a pause to end, a disk error, data that may hold commits which the leader lacks, diverged
- * data, and a failed start.
- */
+/** The first case that applies, or `null` if there is nothing to report. */
 function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>): Observed<'cannot_rewind'> | null {
   const { divergence, position, start, store, settings } = ha.memory
   const hasDiverged = isOnDeadTimeline(ha) || divergence.lastRepair === 'failed'
   const verdict = divergence.lastVerdict?.verdict
-  if (awaitsRepair(divergence) && divergence.obstacle === null && repairAwaitsResume(ha))
-    return {
-      headline: "its data are not in the leader's history",
-      advice: 'The agent rewinds or replaces them when the pause ends',
-    }
+  if (awaitsRepair(divergence) && divergence.obstacle === null && repairAwaitsResume(ha)) return { case: 'paused' }
   if (divergence.obstacle === null || !(hasDiverged || start.failed)) return null
-  const detail = divergence.obstacle
+  const error = divergence.obstacle
   const leader = store.view && leaderMember(store.view)
   // In a standby cluster, `reinit` is advised only if another member leads and runs.
   const hasCopySource = !settings.standbyCluster || (leader?.data.state === 'running' && leader.name !== ha.name)
-  const advice = adviceOn(verdict, hasCopySource ? 'Reinitialize it: matriarchctl reinit' : NO_SOURCE)
+  const facts = { error, risk: verdict === 'replaceable' ? null : (verdict ?? 'unproven'), hasCopySource }
   const reasons = verdict === 'replaceable' && hasCopySource ? (['new_copy_helps'] as const) : []
-  const diskError = DISK_ERROR.exec(detail)?.[0]
-  if (diskError)
-    return {
-      headline: `a disk error (${diskError}) keeps it from rejoining`,
-      detail,
-      advice: 'Check the disk and the kernel log',
-    }
+  const diskError = DISK_ERROR.exec(error)?.[0]
+  if (diskError) return { case: 'disk_error', diskError, error }
   // Without a comparison, as after a refused login, the error matters more than the position.
-  if (mayHoldRealData(verdict) || (hasDiverged && verdict === undefined))
-    return { headline: 'it cannot follow the leader', detail, advice }
+  if (mayHoldRealData(verdict) || (hasDiverged && verdict === undefined)) return { case: 'cannot_follow', ...facts }
   if (hasDiverged) {
-    const where =
-      position.timeline === null || position.lsn === null
-        ? ''
-        : ` (timeline ${position.timeline}, ${printLsn(position.lsn)})`
-    return {
-      headline: `its data${where} are not in the leader's history, and were not repaired`,
-      detail,
-      advice,
-      reasons,
-    }
+    const { timeline, lsn } = position
+    const end = timeline === null || lsn === null ? null : { timeline, lsn: printLsn(lsn) }
+    return { case: 'diverged', end, ...facts, reasons }
   }
   // A failed start alone proves no divergence, least of all if it is known to have another cause.
   const failure = ha.problems.list.find(({ code }) => code === 'cannot_start')
   if (failure && !failure.reasons?.includes('cause_in_log') && !failure.text.includes('timeline')) return null
-  return { headline: 'PostgreSQL does not start, and cannot be rewound', detail, advice, reasons }
+  return { case: 'cannot_start', ...facts, reasons }
 }

@@ -5,7 +5,7 @@
  */
 
 import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
-import { textOf, type Wording } from '../../cluster/problems/wording.ts'
+import { problemText } from '../../cluster/reports/member-problem.ts'
 import { later } from '../../cluster/time.ts'
 import type { IncompleteWalMarker } from '../../cluster/wal/wal-end.ts'
 import { observeServer, type ServerScope, streamedTimeline, walPosition } from '../local-server.ts'
@@ -17,19 +17,10 @@ export type IncompleteWalScope = Pick<Cycle, 'memory' | 'recovery' | 'problems' 
 /** A failover cannot count on a member that may lack WAL until it streams, so the agent checks that more often than `loop_wait`. */
 const POLL_MS = 1000
 
-const UNTIL_STREAMED = 'It neither votes nor leads until it has streamed from a primary'
-const ADVICE = 'It may hold commits that no other member has: keep its data, and start the other members'
-
 export const NEW_COPY: IncompleteWalMarker = { kind: 'copy', evidence: 'its data directory is a new copy' }
 
-function incompleteWal({ kind, evidence: headline }: IncompleteWalMarker): Wording {
-  if (kind === 'unreadable primary')
-    return { headline, advice: `It neither votes nor leads. ${ADVICE}. Reinitialize it once one of them leads` }
-  return { headline, advice: kind === 'unreadable' ? `${UNTIL_STREAMED}. ${ADVICE}` : UNTIL_STREAMED }
-}
-
 export function incompleteWalText(marker: IncompleteWalMarker): string {
-  return textOf(incompleteWal(marker))
+  return problemText('wal_incomplete', marker)
 }
 
 /**
@@ -51,9 +42,7 @@ function rememberAndReport(
   memory.wal = { isRead: true, incomplete }
   // Every `reinit` in a synchronous mode marks its new copy as possibly lacking WAL, so that is no reason for a warning.
   const level = incomplete?.kind === 'copy' ? 'info' : 'warning'
-  problems.report('wal_incomplete', incomplete && incompleteWal(incomplete), (text) =>
-    log[level](`This member may lack WAL: ${text}`),
-  )
+  problems.report('wal_incomplete', incomplete, (text) => log[level](`This member may lack WAL: ${text}`))
 }
 
 /** Reads the marker that this member may lack WAL, which an earlier agent may have left, and removes it if it no longer applies. */

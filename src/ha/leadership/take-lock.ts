@@ -115,8 +115,8 @@ export function endElection(c: Pick<Cycle, 'view' | 'memory' | 'problems'>): voi
 
 /** The wait that an outdated DCS causes may need an operator, so `status` shows it. */
 function reportOutdatedDcs(c: Pick<Cycle, 'problems' | 'log'>, objection: Verdict['objection']): void {
-  const text = objection?.rule === outdatedDcs.name ? objection.because : null
-  if (c.problems.report('dcs_outdated', text)) c.log.error(`Not taking the lock: ${text}`)
+  const problem = objection?.rule === outdatedDcs.name ? { objection: objection.because } : null
+  c.problems.report('dcs_outdated', problem, (text) => c.log.error(`Not taking the lock: ${text}`))
 }
 
 /** Logs and journals a verdict, schedules the next cycle if it waits, and clears the `failover` key if it withdraws the request. */

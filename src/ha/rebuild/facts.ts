@@ -1,13 +1,12 @@
 /**
  * A standby that gets no WAL may need a rebuild, the automatic replacement of its data by a new copy. This file gathers the facts for that decision
- * (verdict.ts): which WAL the standby waits for, and whether the leader has all its commits. If the WAL is not gone, it words the real cause for
+ * (verdict.ts): which WAL the standby waits for, and whether the leader has all its commits. If the WAL is not gone, it finds the real cause for
  * `status`.
  */
 
 import { isStarting } from '../../cluster/instance.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { lastSlotCopiesText } from '../../cluster/last-slots.ts'
-import { type Wording } from '../../cluster/problems/wording.ts'
 import type { Observed } from '../../cluster/reports/member-problem.ts'
 import type { RemovedWal, WalSearch } from '../../cluster/wal/missing-wal.ts'
 import { observedWalEnd } from '../../cluster/wal/wal-end.ts'
@@ -16,7 +15,7 @@ import type { StreamError } from '../../ports/postgres-probes.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { upstreamName } from '../../ports/upstream.ts'
 import { isUnrepaired } from '../data/comparison-plan.ts'
-import { adviceOn, type DataVerdict, mayHoldRealData } from '../data/data-verdict.ts'
+import { type DataVerdict, mayHoldRealData } from '../data/data-verdict.ts'
 import { askLeaderHistory, examineData } from '../data/examine.ts'
 import { turnOf } from '../data/rebuild-turn.ts'
 import { streamedTimeline } from '../local-server.ts'
@@ -125,7 +124,7 @@ const UPSTREAM_IS_AWAY =
 /** What `status` says about a standby that does not stream, until the search for its WAL has a result. */
 export function loggedStreamProblem(logged: StreamError | null): Observed<'cannot_reach_leader'> | null {
   if (logged?.kind !== 'logged' || UPSTREAM_IS_AWAY.test(logged.text)) return null
-  return { headline: 'it does not stream', detail: logged.text, reasons: ['wal_not_known_missing'] }
+  return { case: 'logged', error: logged.text, risk: null, reasons: ['wal_not_known_missing'] }
 }
 
 interface OtherFindings {
@@ -147,31 +146,15 @@ export function streamProblemAfterSearch(
   { data, rewindObstacle, logged }: OtherFindings,
 ): Observed<'cannot_reach_leader'> | null {
   if (end === null || wal.kind === 'archived') return null
-  if (rewindObstacle !== null && !mayHoldRealData(data))
-    return { headline: 'it does not stream, because it has diverged and cannot be rewound', detail: rewindObstacle }
+  if (rewindObstacle !== null && !mayHoldRealData(data)) return { case: 'diverged', error: rewindObstacle }
   // Advice about the data leaves less room for the error text. So it is left out if the data were not compared only because the leader could not be
   // asked.
   const wasLeaderUnreachable = wal.kind === 'unknown' && data === 'unproven'
-  return {
-    ...causeOf(wal, logged),
-    ...(!wasLeaderUnreachable && mayHoldRealData(data) && { advice: adviceOn(data, '') }),
-    reasons: [wal.kind === 'offered' ? 'cause_in_log' : 'wal_not_known_missing'],
-  }
-}
-
-/** PostgreSQL's own error is preferred to that of the agent's search. If it only says that a segment is gone, the search knows more. */
-function causeOf(wal: Extract<WalSearch, { kind: 'offered' | 'unknown' }>, logged: StreamError | null): Wording {
+  const risk = !wasLeaderUnreachable && mayHoldRealData(data) ? data : null
+  const common = { risk, reasons: [wal.kind === 'offered' ? 'cause_in_log' : 'wal_not_known_missing'] } as const
+  // PostgreSQL's own error is preferred to that of the agent's search. If it only says that a segment is gone, the search knows more.
   if (logged?.kind === 'logged' && !logged.text.includes('has already been removed'))
-    return { headline: 'it does not stream', detail: logged.text }
-  if (wal.kind === 'unknown')
-    return { headline: 'it does not stream, and nothing shows that WAL is missing', detail: wal.reason }
-  const log =
-    logged?.kind === 'unreadable'
-      ? `its agent cannot read the log (${logged.reason})`
-      : 'its agent recognizes no cause in the log'
-  return {
-    headline: `it does not stream although ${wal.by} has the WAL that it needs`,
-    joint: ', ',
-    detail: `and ${log}`,
-  }
+    return { case: 'logged', error: logged.text, ...common }
+  if (wal.kind === 'unknown') return { case: 'search_failed', error: wal.reason, ...common }
+  return { case: 'offered', by: wal.by, logError: logged?.kind === 'unreadable' ? logged.reason : null, ...common }
 }

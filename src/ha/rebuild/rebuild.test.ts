@@ -238,7 +238,10 @@ test('a rebuild is called off if its conditions change during the last checks be
 
 test('a rebuild after which the replica still gets no WAL is reported, and each further rebuild waits twice as long', async () => {
   const s = stuck()
-  assert.match(await run(s, 20), /rebuild 1 changed nothing \(the new copy lacks WAL too\), so the next waits 10 min$/)
+  assert.match(
+    await run(s, 20),
+    /rebuild 1 changed nothing \(the reinitialized data lack WAL too\), so the next waits 10 min$/,
+  )
   assert.deepEqual([changes(s), claim(s)], [REBUILT, undefined])
   assert.match(await run(s, 20, 60_000), /rebuild 2 changed nothing .* waits 20 min$/)
   assert.deepEqual(changes(s), [...REBUILT, ...REBUILT])

@@ -12,8 +12,8 @@
 
 import { isStarting } from '../../cluster/instance.ts'
 import { isLocked } from '../../cluster/keys/view.ts'
-import { textOf } from '../../cluster/problems/wording.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
+import { problemText } from '../../cluster/reports/member-problem.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { WalSearchRequest } from '../../ports/postgres-data.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
@@ -190,7 +190,7 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
   const isCopyAdvised =
     verdict.kind === 'refused' && verdict.refusal === 'off' && (data === 'replaceable' || data === 'superseded')
   const reason = data === 'superseded' ? 'earlier_timeline' : 'new_copy_helps'
-  const problem = { ...verdict.wording, reasons: isCopyAdvised ? ([reason] as const) : [] }
+  const problem = { ...verdict.problem, reasons: isCopyAdvised ? ([reason] as const) : [] }
   if (verdict.kind === 'refused') {
     const keepsClaim = verdict.refusal === 'not its turn' && facts.turn.kind === 'wait' && facts.turn.keepsClaim
     change(memory, { problem, ...(keepsClaim ? {} : { claim: null }) })
@@ -234,7 +234,7 @@ async function rebuild(
     const isCopied = outcome.kind === 'copied'
     // This reason is reported only if the replica still lacks WAL afterwards.
     const reason =
-      'reason' in outcome ? outcome.reason : isCopied ? 'the new copy lacks WAL too' : 'it failed; see the log'
+      'reason' in outcome ? outcome.reason : isCopied ? 'the reinitialized data lack WAL too' : 'it failed; see the log'
     // A copy that was ruled out has changed no data.
     const keptData = keepsOldData && !('reason' in outcome)
     change(memory, {
@@ -259,8 +259,7 @@ async function isStillDue(ha: RebuildScope, proof: ReplacementProof, signal: Abo
   const data = await proveDataReplaceable(before, wanted, wal)
   const c = await freshCycle(ha, signal)
   if (!c || c.view.leader?.name !== upstreamName(wanted.leader) || data !== proof) return false
-  const { kind, wording } = judgeRebuild(rebuildFacts(c, wanted, wal, data))
-  const text = textOf(wording)
-  if (kind === 'rebuild') ha.log.warning(`Rebuilding this replica: ${text}`)
+  const { kind, problem } = judgeRebuild(rebuildFacts(c, wanted, wal, data))
+  if (kind === 'rebuild') ha.log.warning(`Rebuilding this replica: ${problemText('cannot_reach_leader', problem)}`)
   return kind === 'rebuild'
 }

@@ -68,7 +68,7 @@ function archiveMemory(
 
 /** A burst of WAL may wait this long. */
 const BEHIND_AFTER_MS = 180_000
-const BEHIND = `WAL archiving falls behind: the oldest waiting segment is over ${BEHIND_AFTER_MS / 60_000} minutes old, and the backlog has grown`
+const BEHIND = { minutes: BEHIND_AFTER_MS / 60_000 }
 
 /**
  * The archive falls behind if a segment that waited at the mark still waits after `BEHIND_AFTER_MS`, and the backlog has grown. It stays behind until

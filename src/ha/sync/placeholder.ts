@@ -8,7 +8,7 @@
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { NameSet } from '../../cluster/name-set.ts'
-import { type Wording } from '../../cluster/problems/wording.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import { minimumSync, syncMode, wantedSync } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
@@ -61,33 +61,24 @@ export function needsProofToPromote(c: Leader, seen: Observation | null): boolea
 
 /** Reports the problem `sync_not_enforced` once its cause has lasted, and clears it when the cause is gone. */
 export async function reportUnenforcedWait(c: Scope): Promise<null> {
-  const text = await whyUnenforced(c)
+  const problem = await whyUnenforced(c)
   const now = c.clock.now()
-  const since = text === null ? null : (c.memory.sync.unenforcedSince ?? now)
+  const since = problem === null ? null : (c.memory.sync.unenforcedSince ?? now)
   updateSyncMemory(c.memory, { unenforcedSince: since })
   const isLasting = elapsedMs(since ?? now, now) >= REPORT_AFTER_CYCLES * c.settings.loopWaitMs
-  c.problems.report('sync_not_enforced', isLasting ? text : null)
+  c.problems.report('sync_not_enforced', isLasting ? problem : null)
   return null
 }
 
 /** Says why a primary's commits may not wait for a standby, or why a standby's promotion would be delayed. `null`: there is nothing to report. */
-async function whyUnenforced(c: Scope): Promise<Wording | string | null> {
+async function whyUnenforced(c: Scope): Promise<Observed<'sync_not_enforced'> | null> {
   const { postgres, settings } = c
   const seen = syncMode(settings) === 'off' || postgres.state !== 'running' ? null : await observeServer(c)
   // Nothing is reported if the server does not show its checkpointer, or if the checkpointer is known to have read the setting.
   if (!seen?.activity?.checkpointerPid || willCommitsWait(c, seen)) return null
-  const busy = "PostgreSQL's checkpointer has not been seen to read synchronous_standby_names"
-  if (!seen.inRecovery)
-    return seen.synchronousStandbyNames ? { headline: 'commits may have only one copy', detail: busy } : null
+  if (!seen.inRecovery) return seen.synchronousStandbyNames ? { case: 'primary' } : null
   if (isNofailover(c.identity().tags) || !needsProofToPromote(c, seen)) return null
-  const waits = 'a promotion would wait until the running restartpoint ends'
   // In a pause only a busy checkpointer is reported, because an idle one would read the setting at once during a promotion.
-  if (settings.paused) return isCheckpointerIdle(seen) ? null : `${waits}, because the cluster is paused`
-  return seen.synchronousStandbyNames
-    ? { headline: waits, detail: busy }
-    : {
-        headline: 'a promotion would wait for a running restartpoint',
-        detail: 'PostgreSQL has not read the placeholder in synchronous_standby_names',
-        advice: `Correct any error in its configuration files, and run matriarchctl restart for ${c.name}`,
-      }
+  if (settings.paused) return isCheckpointerIdle(seen) ? null : { case: 'paused' }
+  return seen.synchronousStandbyNames ? { case: 'standby' } : { case: 'no_placeholder', member: c.name }
 }

@@ -8,7 +8,7 @@
 
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import type { Member } from '../../cluster/keys/member.ts'
-import { type Wording } from '../../cluster/problems/wording.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { WalSender } from '../../ports/postgres-sql.ts'
@@ -142,15 +142,10 @@ function seenSender(sender: WalSender, before: SenderNameState | undefined, { se
   return { pid, address, firstSeenAt: earlier?.firstSeenAt ?? now, reply, repliedAt, isStale }
 }
 
-/** The text of the problem `foreign_sender` that the leader reports; `null`: no WAL sender with this name is suspected of being foreign. */
-export function foreignSender(name: string, nameState: SenderNameState): Wording | null {
+/** The problem that the leader reports; `null`: no WAL sender with this name is suspected of being foreign. */
+export function foreignSender(name: string, nameState: SenderNameState): Observed<'foreign_sender'> | null {
   if (!mayHaveForeignSender(nameState)) return null
   const live = nameState.senders.filter(({ isStale }) => !isStale)
-  const from = [...new Set(live.map(({ address }) => address ?? 'a local socket'))].sort().join(' and ')
-  const found =
-    nameState.verdict === 'duplicate'
-      ? `${live.length} replication connections, from ${from}, use the application_name of ${name}`
-      : `A replication connection from ${from} uses the application_name of ${name}, and nothing shows that it is that member`
-  const advice = `So ${name} is no synchronous standby. Find the foreign client in pg_stat_replication, and rename or stop it`
-  return { headline: found, advice }
+  const addresses = [...new Set(live.map(({ address }) => address))]
+  return { member: name, addresses, connections: live.length, isDuplicate: nameState.verdict === 'duplicate' }
 }

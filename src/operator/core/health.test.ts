@@ -124,15 +124,18 @@ test("status.backup shows neither a backup of the repository's previous cluster 
 
 test('a clone that waits to take over the repository gives that wait as its reason, and not the failing archive_command', () => {
   const wait = `this cluster is a copy, and the repository is another cluster's: The takeover waits until ${AT}`
-  const reasonWith = (text: string): string => {
+  const reasonWith = (text: string, ...reasons: 'copy_refused'[]): string => {
     const problems = [
       { code: 'archive_fails', text: 'archive_command fails' },
-      { code: 'backup_fails', text },
+      { code: 'backup_fails', text, reasons },
     ] as const
     const pods = [{ name: 'shop-0', isCurrent: true, isEnding: false, problems }]
-    return String(firstFailureMessage(healthConditions({ pods }, {})))
+    return String(firstFailureMessage(healthConditions({ pods }, {}), pods))
   }
-  assert.equal(reasonWith(wait), `shop-0: ${wait}`)
+  assert.equal(
+    reasonWith(wait, 'copy_refused'),
+    `shop-0: ${wait}. A copy needs a spec.backup.path of its own, or spec.backup.takeOver`,
+  )
   assert.equal(reasonWith('a full backup has failed'), 'shop-0: archive_command fails')
 })
 

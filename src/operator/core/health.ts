@@ -13,6 +13,7 @@ import { inManifestTerms } from './manifest-terms.ts'
 import {
   hasLostCommits,
   type ListedProblem,
+  namesIn,
   overloadProblems,
   problemsText,
   publishedProblems,
@@ -115,9 +116,14 @@ export function healthConditions(facts: HealthFacts, previous: ClusterStatus): r
 /** The verdict for `ProblemFree`. It leaves out the problems that a backup condition reports, and two kinds that are expected. */
 function otherProblems(facts: HealthFacts, pods: readonly ReportingPod[], previous: ClusterStatus): Verdict {
   const clusterStatus = previous.PostgresClusterStatus ?? ''
+  const failedRouters = pods.flatMap((pod) =>
+    pod.problems.filter(({ code }) => code === 'router_fails').flatMap(namesIn),
+  )
   // Agents may report the router of a removed pooler as missing, because a router does not deregister on a lost node.
-  const missesPooler = ({ code, text }: ListedProblem): boolean =>
-    facts.manifest?.spec.pooler === null && code === 'router_fails' && text.includes('-pooler-')
+  const missesPooler = ({ code }: ListedProblem): boolean =>
+    facts.manifest?.spec.pooler === null &&
+    code === 'router_fails' &&
+    failedRouters.some((name) => name.includes('-pooler-'))
   // A restore ends with a restart, whose shutdown may wait for an archive that is not prepared yet.
   const endsRestore = ({ code }: ListedProblem): boolean =>
     code === 'shutdown_waits' && ['Creating', 'CreateFailed'].includes(clusterStatus)
@@ -151,6 +157,10 @@ export function problemsRecheckMs(status: ClusterStatus): number | null {
   return conditionOf(status, PROBLEM_FREE)?.status === 'False' ? RECHECK_MS : null
 }
 
+const COPY_REMEDY = 'A copy needs a spec.backup.path of its own, or spec.backup.takeOver'
+
+const isCopyRefused = ({ reasons }: MemberProblem): boolean => reasons?.includes('copy_refused') === true
+
 /** Returns a false verdict with the texts of the pods' problems whose code `counts`, or `null` if there are none. */
 function falseIfReported(
   pods: readonly ReportingPod[],
@@ -158,7 +168,9 @@ function falseIfReported(
   counts: (code: Code) => boolean,
 ): Verdict | null {
   const texts = pods.flatMap(({ name, problems }) =>
-    problems.filter(({ code }) => counts(code)).map(({ text }) => `${name}: ${inManifestTerms(text)}`),
+    problems
+      .filter(({ code }) => counts(code))
+      .map((one) => `${name}: ${inManifestTerms(one.text)}${isCopyRefused(one) ? `. ${COPY_REMEDY}` : ''}`),
   )
   return texts.length === 0 ? null : ['False', reason, texts.join('; ')]
 }
@@ -196,15 +208,13 @@ export function backupEvidence(status: ClusterStatus): BackupSummary | null {
 }
 
 /**
- * A clone's backup fails with this text if the repository belongs to another cluster. Archiving then fails too, but only the backup's message gives
- * the cause.
+ * Returns the message for the status's one-line summary, which is that of the first false condition. If a clone may not write to its repository,
+ * archiving fails too, but only the backup's message gives the cause.
  */
-const REFUSED_COPY = "the repository is another cluster's"
-
-/** Returns the message for the status's one-line summary: that of the first false condition, unless one of them contains `REFUSED_COPY`. */
-export function firstFailureMessage(conditions: readonly Condition[]): string | null {
-  const messages = conditions.filter(({ status }) => status === 'False').map(({ message }) => message)
-  return messages.find((message) => message.includes(REFUSED_COPY)) ?? messages[0] ?? null
+export function firstFailureMessage(conditions: readonly Condition[], pods: readonly ReportingPod[]): string | null {
+  const failed = conditions.filter(({ status }) => status === 'False')
+  const hasRefusedCopy = pods.some(({ problems }) => problems.some(isCopyRefused))
+  return (failed.find(({ type }) => hasRefusedCopy && type === BACKUP) ?? failed[0])?.message ?? null
 }
 
 /** Lists the health conditions whose change deserves an Event. */

@@ -52,6 +52,11 @@ function adviceOf(ways: readonly Remedy[]): string {
     .join(' ')
 }
 
+/** The names that a problem is about. A member of 5.6 publishes none, so each word of its text may be one. */
+export function namesIn({ subjects, text }: MemberProblem): readonly string[] {
+  return subjects ?? text.split(/[\s,;:]+/)
+}
+
 /** Takes the problems from the member keys, for the case that no agent returns the list of `matriarchctl status`. */
 export function publishedProblems(
   pods: readonly { readonly name: string; readonly problems: readonly MemberProblem[] }[],

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { problemText } from './kinds/field.ts'
 import { DEFAULT_SETTINGS, durationMs, parseSettings } from './settings.ts'
 
 test('a flat ConfigMap and an OperatorConfiguration with groups give the same settings', () => {
@@ -37,6 +38,9 @@ test('a setting that guards data or limits manifests is refused if it is misspel
     { persistent_volume_claim_retention_policy: 'when_scaled:retian' },
     { maintenance_windows: 'nightly' },
   ])
-    assert.match(parseSettings(document).refusals.join(), new RegExp(`^${Object.keys(document).join()} is `))
+    assert.match(
+      parseSettings(document).refusals.map(problemText).join(),
+      new RegExp(`^${Object.keys(document).join()} is `),
+    )
   assert.deepEqual(parseSettings({ pod_deletion_wait_timeout: '10m', role_deletion_suffix: '_x' }).refusals, [])
 })

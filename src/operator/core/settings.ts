@@ -6,7 +6,7 @@ import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/t
 import { type Output, object, orAbsent, read, type Schema } from '../../cluster/text/schema.ts'
 import { parseBool, parseInteger, shortForm } from '../../cluster/text/values.ts'
 import { SIDECAR } from './kinds/cluster.ts'
-import { converted, entriesOf, type FieldProblem, mapValues, passed, plainText, problemText } from './kinds/field.ts'
+import { converted, entriesOf, type FieldProblem, mapValues, passed, plainText } from './kinds/field.ts'
 import type { Texts } from './kinds/parts.ts'
 import type { Kinds } from './kubernetes.ts'
 import { WINDOW } from './manifest/windows.ts'
@@ -261,7 +261,7 @@ export interface SettingsOutcome {
   /** This operator does not know these keys, although Zalando's may. */
   readonly unknown: readonly string[]
   /** Settings that guard data or limit manifests, and are misspelt or invalid. With any of them the operator must not start. */
-  readonly refusals: readonly string[]
+  readonly refusals: readonly FieldProblem[]
 }
 
 type TextParser = (text: string) => Json | undefined
@@ -296,10 +296,10 @@ export function parseSettings(document: JsonObject, parse: TextParser = parseJso
   // Each known key was deleted from `flat` above.
   const unknown = [...flat.keys()]
   const refusals = [
-    ...problems.filter(({ key }) => PROTECTIVE.test(key)).map(problemText),
+    ...problems.filter(({ key }) => PROTECTIVE.test(key)),
     ...unknown
       .filter((key) => PROTECTIVE.test(key))
-      .map((key) => `${key} is unknown: check its spelling, or remove it`),
+      .map((key) => ({ key, message: 'is unknown: check its spelling, or remove it' })),
   ]
   const settings = values as Settings
   // `when_deleted: delete` is the other way to ask for the deletion of a cluster's claims.

@@ -15,26 +15,31 @@ export interface SlowQuery {
   readonly wait: Wait | null
 }
 
+/** What has failed in the SQL that reconciles users and databases. */
+export interface SqlErrors {
+  readonly text: string
+  readonly errors: readonly string[]
+}
+
 const PATIENCE_MS = 60_000
 /** The driver's texts for a connection and for a statement that have run out of time. */
 const TIMEOUT = /(timeout expired|Query read timeout)$/
 
 /**
- * @param failure the errors of the SQL that reconciles users and databases, joined by semicolons
  * @param previous the current status
  * @returns `null` unless every error is a timeout
  */
 export function judgeSlowQuery(
-  failure: string | null,
+  { text, errors }: SqlErrors,
   previous: ClusterStatus,
   { generation, nowMs }: { readonly generation: number; readonly nowMs: number },
 ): SlowQuery | null {
-  if (failure === null || !failure.split('; ').every((one) => TIMEOUT.test(one))) return null
+  if (!errors.every((one) => TIMEOUT.test(one))) return null
   const sinceMs = momentMs(previous.slowSince ?? '') ?? nowMs
   const isRoutine = previous.PostgresClusterStatus === 'Running' && previous.observedGeneration === generation
   return {
     since: printMoment(sinceMs),
     isOverdue: nowMs - sinceMs >= PATIENCE_MS,
-    wait: isRoutine ? null : { kind: 'wait', reason: failure },
+    wait: isRoutine ? null : { kind: 'wait', reason: text },
   }
 }

@@ -115,7 +115,13 @@ const TIMEOUT = 'users and databases: database template1: timeout expired'
 function wordsAfter(first: JsonObject, ...attempts: readonly (readonly [number, string | null])[]): string {
   let previous = first
   const words = attempts.map(([seconds, failure]) => {
-    const slowQuery = judgeSlowQuery(failure, previous, { generation: 1, nowMs: seconds * 1000 })
+    const slowQuery =
+      failure === null
+        ? null
+        : judgeSlowQuery({ text: failure, errors: failure.split('; ') }, previous, {
+            generation: 1,
+            nowMs: seconds * 1000,
+          })
     const failures = failure === null || slowQuery?.isOverdue === false ? [] : [failure]
     previous = statusAt(seconds, previous, { slowQuery, failures })
     return wordOf(previous)

@@ -80,7 +80,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): ClusterStatus
     `${healthy} of ${wanted} members run`,
     wanted === 0 && HIBERNATED,
     writeRefusal,
-    firstFailureMessage(health),
+    firstFailureMessage(health, facts.pods ?? []),
     facts.unexpanded?.[0],
     facts.imageDelay,
   ]

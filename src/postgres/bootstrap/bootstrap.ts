@@ -173,8 +173,7 @@ export class ClusterBootstrap implements Bootstrap {
       return true
     }
     server.setState('initdb failed')
-    const advice = 'Correct bootstrap.initdb or the host, and start the agent again'
-    if (!signal.aborted) problems.report('cannot_start', { headline: 'initdb failed', detail: failure, advice })
+    if (!signal.aborted) problems.report('cannot_start', { case: 'initdb_failed', error: failure })
     return false
   }
 

@@ -140,13 +140,8 @@ export class ReplicaCopies implements Copies {
       server.setState('stopped')
     }
     if (failure === null) return true
-    const oldDirectory = (await oldDirectories(dataDirectory.path)).at(-1)
-    const kept = oldDirectory ? ` (its old data are in ${oldDirectory.path})` : ''
-    if (!signal.aborted)
-      problems.report('cannot_copy', {
-        headline: `no copy of the cluster's data could be made${kept}`,
-        detail: failure,
-      })
+    const oldData = (await oldDirectories(dataDirectory.path)).at(-1)?.path ?? null
+    if (!signal.aborted) problems.report('cannot_copy', { case: 'failed', error: failure, oldData })
     return false
   }
 
@@ -217,7 +212,8 @@ export class ReplicaCopies implements Copies {
     await syncData(this.#parts)
     await unfinishedMarker().remove()
     await clearWalLinkRecord(dataDir, log)
-    if (await isDiskFull(dataDir)) await this.replacement.deleteOldData('The new copy has no room to stream', signal)
+    if (await isDiskFull(dataDir))
+      await this.replacement.deleteOldData('The reinitialized member has no room to stream', signal)
   }
 
   async #makeRoom({ source }: CopyRequest, config: Config, method: string, signal: AbortSignal): Promise<string> {

@@ -7,7 +7,6 @@ import { segmentName } from '../../cluster/wal/wal-segment.ts'
 import { putFile } from '../../files/put-file.ts'
 import type { WalSearchRequest } from '../../ports/postgres-data.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
-import { SENDS_WAL } from '../connection/connection.ts'
 import { upstreamKeywords } from '../connection/credentials.ts'
 import { failureText, nullableText } from '../connection/sql.ts'
 import { askAsStandby, askUpstream, UpstreamQueries } from '../connection/upstream.ts'
@@ -158,8 +157,7 @@ async function askSources(
     if (!keywords) return { kind: 'unknown', reason: `${name} has no address` }
     const answer = await askAsStandby(parts, keywords, sql, signal, ANSWER_LIMIT_MS)
     if (answer.kind === 'rows') return { kind: 'unknown', reason: `timeline ${timeline} of ${name} has ended` }
-    // The agent closes the connection at the first WAL data, so a success looks like a lost connection with this reason.
-    if (answer.kind === 'unreachable' && answer.reason === SENDS_WAL) return { kind: 'offered', by: name }
+    if (answer.kind === 'unreachable' && answer.ownCause === 'sends WAL') return { kind: 'offered', by: name }
     sourceAnswer = `${name}: ${failureText(answer)}`
     if (answer.kind !== 'error' || answer.sqlState !== REMOVED) return { kind: 'unknown', reason: sourceAnswer }
   }

@@ -64,10 +64,7 @@ export class OldDataKeeper {
       log.warning(`The source has had ${failures} checksum failures: this member may have the only intact pages`)
     const fate = await this.#decideFate(request, signal)
     if (fate.kind === 'refused' && !signal.aborted) {
-      problems.report('cannot_copy', {
-        headline: 'it was not reinitialized, and its data are unchanged',
-        detail: fate.reason,
-      })
+      problems.report('cannot_copy', { case: 'refused', because: fate.reason })
       this.#refusalShownUntil = later(clock.now(), REFUSAL_SHOWN_MS)
     }
     return fate
@@ -182,7 +179,7 @@ export class OldDataKeeper {
     if (failure !== null) return failure
     const system = await this.#sourceIdentifier(request, signal)
     if (system === null) return 'the source does not tell its system identifier'
-    const isDone = await this.deleteOldData('The new copy has no room', signal, { system })
+    const isDone = await this.deleteOldData('There is no room to reinitialize', signal, { system })
     return isDone ? null : 'nothing proves that the leader has their commits'
   }
 
@@ -230,15 +227,18 @@ export class OldDataKeeper {
     const kind = wanted === 'kept' ? wanted : await this.#recordLeaderPosition(leader, signal)
     this.#oldDataWaitSince = clock.now()
     const moved = await setDataAside(dataDirectory.path, kind, clock.wallMs(), log).catch((error: unknown) => {
-      const detail = `the old data cannot be set aside: ${errorText(error)}`
-      problems.report('cannot_copy', { headline: 'no copy is made', detail, reasons: ['old_data_immovable'] })
+      problems.report('cannot_copy', {
+        case: 'not_set_aside',
+        error: errorText(error),
+        reasons: ['old_data_immovable'],
+      })
       throw error
     })
     dataDirectory.forgetSystemIdentifier()
     server.setRole('uninitialized')
     problems.report('cannot_start', null)
     await unfinishedMarker().remove()
-    if (kind === 'replaced') log.info(`The old data are in ${moved} until the new copy streams`)
+    if (kind === 'replaced') log.info(`The old data are in ${moved} until the reinitialized member streams`)
     else log.warning(`The old data may be the only copy of some commits: they stay in ${moved} until you delete them`)
   }
 
@@ -258,7 +258,7 @@ export class OldDataKeeper {
     // The old data stay, and are no problem, while the partner site can still roll its upgrade back.
     if (former?.isNeeded) return void problems.report('old_data_kept', null)
     const since = this.#oldDataWaitSince
-    const isDone = await this.deleteOldData('The new copy streams', new AbortController().signal, {
+    const isDone = await this.deleteOldData('The reinitialized member streams', new AbortController().signal, {
       former: former?.system,
     })
     // Further data may have been set aside while the leader was asked.

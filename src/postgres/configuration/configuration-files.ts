@@ -272,10 +272,7 @@ export class ConfigurationFiles {
     const problems = await provideDirectories(this.config(role).postgresql, parameters)
     for (const problem of problems) log.error(problem)
     if (problems.length > 0) {
-      this.#parts.problems.report('cannot_start', {
-        headline: 'PostgreSQL cannot be started',
-        detail: problems.join('; '),
-      })
+      this.#parts.problems.report('cannot_start', { case: 'not_launched', error: problems.join('; ') })
       return null
     }
     await this.commitWait.beforeStart()

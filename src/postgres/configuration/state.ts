@@ -1,3 +1,4 @@
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { SettingVerdict } from '../core/settings-plan.ts'
 import type { ManagedSyncNames } from '../core/sync-names.ts'
@@ -50,7 +51,10 @@ export class ConfigurationState {
    */
   raisedLimits: PendingRestart = {}
   /** The whole text of each access file that it has refused, and its error. */
-  readonly refusedAccess = new Map<AccessFile, { readonly text: string; readonly complaint: string }>()
+  readonly refusedAccess = new Map<
+    AccessFile,
+    { readonly text: string; readonly refusal: Observed<'access_file_refused'>['files'][number] }
+  >()
   /** By lower-case name: the value that it has refused, and the last good one, or `null` if none was set. */
   readonly refusedValues = new Map<string, { readonly value: string; readonly accepted: string | null }>()
 

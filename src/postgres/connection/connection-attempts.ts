@@ -68,6 +68,8 @@ function hosts(keywords: ConnectionKeywords): readonly { readonly host: string; 
   }))
 }
 
+export class PasswordMissing extends LoginRefused {}
+
 /** The driver's options for one attempt. @param noPassword the error text if the server asks for a password and there is none */
 export function clientOptions(
   keywords: ConnectionKeywords,
@@ -85,7 +87,7 @@ export function clientOptions(
     // This is always a function, because the driver would otherwise look for a password in the environment or in files.
     password: async () => {
       const found = password || (await lookUpPassword(passfile, { host, port, database, user }))
-      if (!found) throw new LoginRefused(noPassword)
+      if (!found) throw new PasswordMissing(noPassword)
       return found
     },
     ssl: way === 'plain' ? false : way,

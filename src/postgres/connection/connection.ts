@@ -20,9 +20,10 @@ import {
   type HostAttempts,
   isTlsUnsupportedError,
   mayTryNextWay,
+  PasswordMissing,
 } from './connection-attempts.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
-import type { SqlFailure } from './sql.ts'
+import type { OwnCause, SqlFailure } from './sql.ts'
 import {
   failureText,
   type LoginGuard,
@@ -50,8 +51,17 @@ const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
 }
 const identity = (text: string): unknown => text
 
-/** A successful `START_REPLICATION` ends with this reason, because the agent closes the connection at the first WAL data. */
-export const SENDS_WAL = 'the server sends WAL'
+class BrokenOff extends Error {
+  readonly ownCause: OwnCause
+
+  constructor(message: string, ownCause: OwnCause) {
+    super(message)
+    this.ownCause = ownCause
+  }
+}
+
+/** The message ends with the system's code for a connection that takes too long, so that both get the same remedy. */
+const connectTimeout = (): Error => new BrokenOff('no connection in time (ETIMEDOUT)', 'timeout')
 
 /** The login named a parameter that the server does not have, or that the user may not set. */
 const SETTING_REFUSED = /^(42704|42501)$/
@@ -178,7 +188,7 @@ class PgConnection implements SqlConnection {
   async #ensureConnected(budget: Budget): Promise<Unreachable | null> {
     if (this.#session) return null
     const reason = this.#guard?.() ?? null
-    if (reason !== null) return { kind: 'unreachable', reason }
+    if (reason !== null) return { kind: 'unreachable', reason, ownCause: 'guard' }
     const keywords = { ...securityKeywords(process.env), ...this.#keywords() }
     const limitMs = Number(keywords['connect_timeout']) * 1000
     const own = budgetOf(this.#clock, limitMs > 0 ? limitMs : null, budget.signal)
@@ -190,7 +200,7 @@ class PgConnection implements SqlConnection {
   async #tryHosts(keywords: ConnectionKeywords, signal: AbortSignal): Promise<Unreachable | null> {
     const found = await connectionAttempts(keywords, this.#shared.refusesTls)
     if (found.kind === 'impossible') return { kind: 'unreachable', reason: found.reason }
-    if (signal.aborted) return { kind: 'unreachable', reason: 'no connection in time' }
+    if (signal.aborted) return unreachableFrom(connectTimeout())
     let failure: Unreachable = { kind: 'unreachable', reason: 'no host to connect to' }
     for (const host of found.hosts) {
       if (signal.aborted) break
@@ -338,7 +348,19 @@ function unreachableFrom(error: unknown): Unreachable {
   const reason = errorText(error) || (error as { code?: string }).code || 'connection failed'
   const noListener = isTcpRefused(error) ? { noListener: true as const } : {}
   const origin = error instanceof pg.DatabaseError ? { detail: error.detail ?? '', sourceFile: error.file ?? '' } : {}
-  return { kind: 'unreachable', reason, ...(code === undefined ? {} : { sqlState: code }), ...origin, ...noListener }
+  return {
+    kind: 'unreachable',
+    reason,
+    ...(code === undefined ? {} : { sqlState: code }),
+    ...origin,
+    ...noListener,
+    ...withOwnCause(error),
+  }
+}
+
+function withOwnCause(error: unknown): Pick<Unreachable, 'ownCause'> {
+  if (error instanceof PasswordMissing) return { ownCause: 'no password' }
+  return error instanceof BrokenOff ? { ownCause: error.ownCause } : {}
 }
 
 /** Whether the server has refused the login with an SQLSTATE of the class `invalid_authorization` or `invalid_catalog_name` (no such database). */
@@ -373,7 +395,9 @@ function isTcpRefused(error: unknown): boolean {
 }
 
 function budgetExhausted(budget: Budget): Unreachable {
-  return { kind: 'unreachable', reason: isGivenUp(budget.signal) ? 'cancelled' : 'no answer in time' }
+  return isGivenUp(budget.signal)
+    ? { kind: 'unreachable', reason: 'cancelled', ownCause: 'cancelled' }
+    : { kind: 'unreachable', reason: 'no answer in time', ownCause: 'timeout' }
 }
 
 interface Connected {
@@ -389,10 +413,11 @@ async function connectOnce(
   target: SessionTarget | null,
   signal: AbortSignal,
 ): Promise<Connected | { readonly kind: 'failed'; readonly error: unknown }> {
-  if (signal.aborted) return { kind: 'failed', error: new Error('no connection in time') }
+  if (signal.aborted) return { kind: 'failed', error: connectTimeout() }
   const socket = new Socket()
   const user = keywords['user'] || defaultUser()
-  const noPassword = `the server asks for the password of "${user}", and none is configured`
+  // It ends with libpq's code for this error, so that both get the same remedy.
+  const noPassword = `the server asks for the password of "${user}", and none is configured (fe_sendauth)`
   const replication = keywords['replication']
   const client = createClient({
     ...clientOptions(keywords, { host, port, way }, { user, noPassword }),
@@ -403,7 +428,8 @@ async function connectOnce(
     types: { getTypeParser: (oid: number) => (replication ? identity : (PARSERS[oid] ?? identity)) },
     ...(replication ? { replication } : {}),
   })
-  if (replication) client.connection.once('copyData', () => socket.destroy(new Error(SENDS_WAL)))
+  if (replication)
+    client.connection.once('copyData', () => socket.destroy(new BrokenOff('the server sends WAL', 'sends WAL')))
   let oldError: Error | null = null
   socket.once('data', (chunk: Buffer) => (oldError = oldProtocolError(chunk)))
   let version: ServerVersion = UNKNOWN_VERSION
@@ -416,7 +442,7 @@ async function connectOnce(
       const missingSettings = target && !replication ? newerSettings(target.major, majorNumber(version)) : ''
       if (missingSettings) await client.query(missingSettings)
     }
-    await closeOnAbort(socket, signal, logIn, new Error('no connection in time'))
+    await closeOnAbort(socket, signal, logIn, connectTimeout())
     return { kind: 'connected', session: { client, socket, prepared: new Set() }, version }
   } catch (error) {
     socket.destroy()

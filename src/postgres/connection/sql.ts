@@ -4,6 +4,12 @@ import type { ConnectionKeywords } from './conninfo.ts'
 
 export type SqlRow = Readonly<Record<string, unknown>>
 
+/**
+ * Why the agent's own client has ended an attempt. `guard`: a `LoginGuard` has forbidden the login. `sends WAL`: a `START_REPLICATION` has
+ * succeeded, and the connection was closed at its first data.
+ */
+export type OwnCause = 'timeout' | 'cancelled' | 'guard' | 'no password' | 'sends WAL'
+
 export type SqlFailure =
   /** The server answered with an error. */
   | { readonly kind: 'error'; readonly sqlState: string; readonly message: string }
@@ -16,6 +22,7 @@ export type SqlFailure =
       readonly reason: string
       readonly sqlState?: string
       readonly noListener?: true
+      readonly ownCause?: OwnCause
       /** DETAIL of the server's error. */
       readonly detail?: string
       /** Where in PostgreSQL's source the error was raised. */
@@ -57,6 +64,10 @@ export interface SqlConnector {
 
 export function failureText(failure: SqlFailure): string {
   return failure.kind === 'error' ? failure.message : failure.reason
+}
+
+export function ownCauseOf(failure: SqlFailure): OwnCause | undefined {
+  return failure.kind === 'unreachable' ? failure.ownCause : undefined
 }
 
 export function rowsOrThrow(outcome: SqlOutcome): readonly SqlRow[] {

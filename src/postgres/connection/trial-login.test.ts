@@ -21,14 +21,16 @@ test('an error that a WAL receiver would meet too is a refusal, and only rejecte
 })
 
 test('a server that is silent, starting or out of reach has refused nothing', () => {
-  for (const reason of ['no connection in time', 'connect ECONNREFUSED 127.0.0.1:5432', 'getaddrinfo EAI_AGAIN n2'])
+  for (const reason of ['connect ECONNREFUSED 127.0.0.1:5432', 'getaddrinfo EAI_AGAIN n2'])
     assert.equal(judged(reason), 'unanswered', reason)
+  assert.equal(judgeLogin({ kind: 'unreachable', reason: 'late', ownCause: 'timeout' }, false).outcome, 'unanswered')
   assert.equal(judged('the database system is starting up', '57P03'), 'unanswered')
 })
 
 test("an error that may hit only the agent's own client proves nothing", () => {
   assert.equal(judged('the answer of the server cannot be read: Unknown authenticationOk message type 7'), 'untried')
-  assert.equal(judged('the server asks for the password of "r", and none is configured', '28000'), 'untried')
+  const noPassword = { kind: 'unreachable', reason: 'none', sqlState: '28P01', ownCause: 'no password' } as const
+  assert.equal(judgeLogin(noPassword, false).outcome, 'untried')
   assert.equal(judged('permission denied to set parameter "x"', '42501', false, 'guc.c'), 'untried')
   assert.equal(judged('exceeds max_wal_senders', '53300', true), 'untried', 'it has a WAL sender there')
 })

@@ -6,7 +6,7 @@ import { ERROR_MAX, type LoginOutcome } from '../../cluster/reports/rehearsal.ts
 import { inOneLine } from '../../cluster/text/values.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
-import { failureText, type SqlConnector, type SqlFailure } from './sql.ts'
+import { failureText, ownCauseOf, type SqlConnector, type SqlFailure } from './sql.ts'
 
 export interface TrialLoginResult {
   readonly outcome: LoginOutcome
@@ -40,7 +40,7 @@ const REFUSED = /^(28|42501|53)/
 const STARTS_OR_STOPS = /^57P0/
 /** These errors have no SQLSTATE. libpq would meet them too. */
 const REFUSED_WITHOUT_CODE = /could not fork|certificate|altnames|does not support SSL/i
-const NO_ANSWER = /\bE(CONN|HOST|NET|TIMEDOUT|NOTFOUND|AI_|PIPE)|in time|cancelled|terminated|disconnected/
+const NO_ANSWER = /\bE(CONN|HOST|NET|TIMEDOUT|NOTFOUND|AI_|PIPE)|terminated|disconnected/
 
 /**
  * Decides what a failed login says about a WAL receiver. The agent's client is not libpq: it lacks GSSAPI, for example. So an error that is not known
@@ -49,14 +49,15 @@ const NO_ANSWER = /\bE(CONN|HOST|NET|TIMEDOUT|NOTFOUND|AI_|PIPE)|in time|cancell
 export function judgeLogin(failure: SqlFailure, isStreaming: boolean): TrialLoginResult {
   const { sqlState = '' } = failure
   const error = inOneLine(failureText(failure), ERROR_MAX)
+  const ownCause = ownCauseOf(failure)
+  if (ownCause === 'timeout' || ownCause === 'cancelled') return { outcome: 'unanswered', error }
   const sourceFile = failure.kind === 'unreachable' ? failure.sourceFile : undefined
   // "Too many WAL senders" proves nothing if this member already occupies one there. PostgreSQL checks that limit
   // first, so the login itself was not tried.
   const hasOwnSender = isStreaming && sqlState === '53300'
   // An error of PostgreSQL's parameter code is about the agent's session settings, which a WAL receiver does not send. And a WAL receiver
   // may get a password, which the agent lacks, from the server's environment.
-  if (hasOwnSender || sourceFile === 'guc.c' || error.includes('asks for the password'))
-    return { outcome: 'untried', error }
+  if (hasOwnSender || sourceFile === 'guc.c' || ownCause === 'no password') return { outcome: 'untried', error }
   if (sqlState === '28P01' || (sqlState === '28000' && error.includes('authentication failed')))
     return { outcome: 'refused', error, isBadPassword: true }
   if (sqlState === '' ? REFUSED_WITHOUT_CODE.test(error) : REFUSED.test(sqlState)) return { outcome: 'refused', error }

@@ -17,20 +17,14 @@ interface LaunchParts extends Pick<Context, 'clock' | 'log' | 'problems'> {
   readonly files: { backupConfiguration(): Promise<void> }
 }
 
-/** This is reported if the agent has not read PostgreSQL's reason. */
-const ENDED_AT_START = {
-  headline: 'PostgreSQL ends while it starts, and the agent can read no FATAL line',
-  advice: `Look in the output of the agent (${'KUBERNETES_SERVICE_HOST' in process.env ? 'kubectl logs' : 'journalctl'}), in log_directory or in syslog`,
-  reasons: ['cause_in_log'],
-} as const
-
 /**
  * A standby opens as soon as it is consistent, and may then exit at the same WAL record as before. An exit within this time counts as a failed start.
  */
 const STANDBY_STABLE_MS = 10_000
 
 function startFailure(fatal: string | null): Observed<'cannot_start'> {
-  return fatal ? { headline: 'PostgreSQL does not start', detail: fatal } : ENDED_AT_START
+  if (fatal) return { case: 'fatal', error: fatal }
+  return { case: 'no_fatal_line', isOnKubernetes: 'KUBERNETES_SERVICE_HOST' in process.env, reasons: ['cause_in_log'] }
 }
 
 /** Whether a standby has exited soon after it opened. All starts of one data directory share this. */

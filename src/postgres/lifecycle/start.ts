@@ -284,7 +284,7 @@ export function reportCannotStart({ log, problems }: LifecycleParts, reason: str
   log.error(`PostgreSQL cannot be started: ${reason}`)
   // The random part of a temporary file's name is removed. Otherwise each attempt would be a new problem in the DCS and in the journal.
   const stableReason = reason.replace(/\/\.([^/]+)\.[0-9a-f]{12}\.tmp/g, '/$1')
-  problems.report('cannot_start', { headline: 'PostgreSQL cannot be started', detail: stableReason })
+  problems.report('cannot_start', { case: 'not_launched', error: stableReason })
 }
 
 /**

@@ -104,10 +104,9 @@ export class ArchiveBacklog {
       return null
     } catch (error) {
       const uncopied = await this.#unarchivedInWal()
-      const reason = `WAL is neither archived nor saved (${rangeText(uncopied)}): ${errorText(error)}`
-      const text = `${reason}. Repair archive_command. If PostgreSQL recycles it first, the archive has a gap: take a new backup`
-      void this.#report.showUncopied(text, uncopied[0])
-      return reason
+      const facts = { range: rangeText(uncopied), error: errorText(error) }
+      void this.#report.showUncopied({ case: 'unsaved', ...facts }, uncopied[0])
+      return `WAL is neither archived nor saved (${facts.range}): ${facts.error}`
     } finally {
       void this.copies.archive()
     }
@@ -135,8 +134,7 @@ export class ArchiveBacklog {
       if (!backlog.isWaiting && this.copies.restoreCommand === null && !ACCEPTS_DUPLICATES.test(command)) return
       await this.#copyForFormerPrimary(backlog, server.watchSignal)
     } catch (error) {
-      const text = `the archive may lack the former primary's WAL from ${backlog.oldest} on: ${errorText(error)}. Start that member, or take a new backup`
-      void this.#report.showUncopied(text)
+      void this.#report.showUncopied({ case: 'of_former_primary', oldest: backlog.oldest, error: errorText(error) })
     }
     await this.copies.archive()
   }

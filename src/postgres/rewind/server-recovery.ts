@@ -331,7 +331,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
       await this.#parts.server.endOrphans()
       return await singleUserRecovery(this.#parts, this.#parts.server.envToIgnoreStalePid(), signal)
     } catch (error) {
-      const failure = { headline: 'the crash recovery of PostgreSQL cannot begin', detail: errorText(error) }
+      const failure = { case: 'recovery_not_begun', error: errorText(error) } as const
       this.#parts.problems.report('cannot_start', failure, (text) => this.#parts.log.error(text))
       return 'failed'
     }

@@ -64,6 +64,6 @@ export async function singleUserRecovery(
   if (code === 0) return 'done'
   log.error(`Crash recovery in single-user mode failed (${failure ?? `exit code ${code}`}): ${stderr.trim()}`)
   const fatal = fatalLine(stderr)
-  if (fatal) problems.report('cannot_start', { headline: 'the crash recovery of PostgreSQL failed', detail: fatal })
+  if (fatal) problems.report('cannot_start', { case: 'recovery_failed', error: fatal })
   return 'failed'
 }

@@ -1,5 +1,5 @@
 import { basename } from 'node:path'
-import { textOf } from '../../cluster/problems/wording.ts'
+import { problemText, problemWording } from '../../cluster/reports/member-problem.ts'
 import type { MarkedWork, NewDataSource, UnfinishedData } from '../../ports/postgres-recovery.ts'
 import { BootstrapMarker } from '../bootstrap-marker.ts'
 import { oldDataSuffix, oldDirectories } from '../clone/old-data.ts'
@@ -124,10 +124,10 @@ export class StartGuard implements UnfinishedData {
   async #moveAside(what: 'half rewound' | 'an unfinished copy'): Promise<void> {
     const { log, problems } = this.#context
     await moveDataDirectoryAside(this.#dataDir, log).catch((error: unknown) => {
-      const detail = `${this.#dataDir} is ${what}, and cannot be moved aside: ${errorText(error)}`
-      const advice = 'Nothing was deleted. Once another member leads, matriarchctl reinit replaces it'
       const reasons = what === 'half rewound' ? (['half_rewound_immovable'] as const) : []
-      problems.report('cannot_start', { headline: 'PostgreSQL cannot be started', detail, advice, reasons })
+      const problem = { case: 'immovable', path: this.#dataDir, state: what, error: errorText(error), reasons } as const
+      problems.report('cannot_start', problem)
+      const { detail, advice } = problemWording('cannot_start', problem)
       throw new Error(`${detail}. ${advice}`)
     })
     problems.report('cannot_start', null)
@@ -206,22 +206,17 @@ export class StartGuard implements UnfinishedData {
   /** Reports why the data are not started, with the `rm` command by which a DBA can remove the marker. */
   async #report(marker: Marker, because: string): Promise<void> {
     const { log, problems } = this.#context
-    const quotedPaths = marker.paths.map((path) =>
-      /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'"'"'`)}'`,
-    )
-    const remedy =
-      markedWork(marker) === 'setup'
-        ? 'For a new attempt, move its files away. To use them without that setup'
-        : 'It needs a leader. Only if you have restored other data there'
     const whole = {
-      headline: 'The data directory is not started',
-      detail: because,
-      advice: `${remedy}, run: rm ${quotedPaths.join(' ')}`,
-    }
+      case: 'unfinished_work',
+      because,
+      isBootstrap: markedWork(marker) === 'setup',
+      markers: marker.paths,
+    } as const
+    const text = problemText('cannot_start', whole)
     this.#isReported = true
-    const shown =
-      textOf(whole).length <= SHOWN_MAX ? whole : { ...whole, advice: `${remedy}, run the command in the agent's log` }
-    problems.report('cannot_start', shown, () => log.error(textOf(whole)))
+    problems.report('cannot_start', text.length <= SHOWN_MAX ? whole : { ...whole, markers: null }, () =>
+      log.error(text),
+    )
   }
 
   async #killOrphans(): Promise<void> {

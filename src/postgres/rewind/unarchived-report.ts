@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Wording } from '../../cluster/problems/wording.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import { clusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
@@ -13,19 +13,20 @@ const POLL_MS = 1000
 /** A new backup makes a gap harmless, but the agent does not learn of backups that other tools take. */
 const GAP_REPORT_MS = 24 * 3_600_000
 
+type Problem = Observed<'wal_not_archived'>
 type Parts = Pick<Context, 'clock' | 'config' | 'log' | 'problems'> & Pick<CopiesParts, 'server'>
 
 /**
  * The one writer of the problem `wal_not_archived`. WAL that could not even be copied matters more than copies that
- * wait for the archive, so its text comes first.
+ * wait for the archive, so it comes first.
  *
  * A gap is WAL that this member can no longer deliver. With a `backup` section the leader reports gaps instead
  * (`archive_gap`), because it reads the archive and sees the new backup that makes a gap harmless.
  */
 export class UnarchivedReport {
   readonly #parts: Parts
-  #uncopied: { readonly text: string } | null = null
-  #copies: Wording | null = null
+  #uncopied: Problem | null = null
+  #copies: Problem | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -37,17 +38,16 @@ export class UnarchivedReport {
   }
 
   showCopies(remaining: Unarchived): void {
-    this.#copies = copiesText(remaining, this.#reportsGaps)
+    this.#copies = copiesProblem(remaining, this.#reportsGaps)
     this.#publish()
   }
 
   /**
-   * Shows the text until `clearUncopied`, or until the `oldest` of those segments is archived or queued for a primary's
-   * archiver. Once that segment is gone, or without one, the text is about a gap, and expires.
+   * Shows the problem until `clearUncopied`, or until the `oldest` of those segments is archived or queued for a primary's
+   * archiver. Once that segment is gone, or without one, it is about a gap, and expires.
    */
-  async showUncopied(text: string, oldest?: string): Promise<void> {
+  async showUncopied(shown: Problem, oldest?: string): Promise<void> {
     const { clock, server } = this.#parts
-    const shown = { text }
     this.#uncopied = shown
     this.#publish()
     const polling = { everyMs: POLL_MS, limitMs: GAP_REPORT_MS, signal: server.watchSignal }
@@ -72,19 +72,11 @@ export class UnarchivedReport {
 
   #publish(): void {
     const { problems, log } = this.#parts
-    problems.report('wal_not_archived', this.#uncopied?.text ?? this.#copies, (text) => log.error(text))
+    problems.report('wal_not_archived', this.#uncopied ?? this.#copies, (text) => log.error(text))
   }
 }
 
-function copiesText({ folder, copies, missing }: Unarchived, reportsGaps: boolean): Wording | null {
-  if (reportsGaps && missing.length > 0)
-    return {
-      headline: `the archive may lack ${rangeText(missing)}, and PITR cannot pass such a gap`,
-      advice: `Start the former primary, or take a new backup and then delete ${folder}`,
-    }
-  if (copies.length === 0) return null
-  return {
-    headline: `archive_command has not taken ${rangeText(copies)}, and PITR cannot pass such a gap`,
-    advice: `The agent keeps trying with the copies in ${folder}`,
-  }
+function copiesProblem({ folder, copies, missing }: Unarchived, reportsGaps: boolean): Problem | null {
+  if (reportsGaps && missing.length > 0) return { case: 'missing', range: rangeText(missing), folder }
+  return copies.length === 0 ? null : { case: 'saved', range: rangeText(copies), folder }
 }

@@ -26,7 +26,7 @@ test('a failed login is blamed on the server itself only if its shared memory is
     ['57P03', {}, null],
   ] as const)
     assert.equal(loginFault({ kind: 'unreachable', reason: 'no', sqlState, ...more }), fault, sqlState)
-  assert.equal(loginFault({ kind: 'unreachable', reason: 'no connection in time' }), null)
+  assert.equal(loginFault({ kind: 'unreachable', reason: 'late', ownCause: 'timeout' }), null)
 })
 
 test('a login error without a SQLSTATE, such as a TLS error, is reported once it has lasted for 2 s, and until a login succeeds', () => {
@@ -52,5 +52,5 @@ test('a login whose time is over before its first attempt is a timeout, and no f
   const late = { ...systemClock, now: () => later(systemClock.now(), -60_000) }
   const connection = sqlConnector(late).connection({ host: '/nonexistent', connect_timeout: '3' })
   const failure = await connection.open(budgetOf(late, null, new AbortController().signal))
-  assert.deepEqual(failure, { kind: 'unreachable', reason: 'no connection in time' })
+  assert.deepEqual(failure, { kind: 'unreachable', reason: 'no connection in time (ETIMEDOUT)', ownCause: 'timeout' })
 })

@@ -2,7 +2,7 @@ import { inOneLine } from '../../cluster/text/values.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { defaultUser } from '../../config/system-user.ts'
 import type { LoginFailure } from '../../ports/postgres-probes.ts'
-import { failureText, type SqlFailure } from '../connection/sql.ts'
+import { failureText, ownCauseOf, type SqlFailure } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 
@@ -10,7 +10,6 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 const REPORT_BROKEN_AFTER_MS = 2000
 /** These failures are reported elsewhere: a start or shutdown, too many connections, and a server that does not answer. */
 const OTHER_STATES = /^(57P0[1-3]|53300)$/
-const NO_ANSWER = /^(cancelled|no (answer|connection) in time|the database system is shutting down)$/
 /** The SQLSTATEs `undefined_file`, `io_error`, `data_corrupted` and `index_corrupted`. */
 const DAMAGE = /^(58P01|58030|XX001|XX002)$/
 /** The source files of PostgreSQL's storage layer. A missing library, an extension or a login trigger raises the same SQLSTATEs from other files. */
@@ -25,7 +24,8 @@ const ERROR_MAX = 200
  */
 export function loginFault(failure: SqlFailure): LoginFailure['fault'] | null {
   const { sqlState = '' } = failure
-  if (OTHER_STATES.test(sqlState) || NO_ANSWER.test(failureText(failure))) return null
+  const ownCause = ownCauseOf(failure)
+  if (OTHER_STATES.test(sqlState) || (ownCause && ownCause !== 'no password')) return null
   const { detail = '', sourceFile = '' } = failure.kind === 'unreachable' ? failure : {}
   if (sqlState === '58P01' && sourceFile === 'dsm_impl.c') return 'shared memory'
   // PostgreSQL has one code for a database that was dropped and for one whose directory is gone.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { printSlotRecords, type SlotRecord, SlotRecords, type SlotStates } from '../../cluster/keys/logical-slots.ts'
-import { textOf } from '../../cluster/problems/wording.ts'
+import { problemText } from '../../cluster/reports/member-problem.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
@@ -12,7 +12,7 @@ import { gapProblem, slotRecords } from './gaps.ts'
 
 function gapText(...records: Parameters<typeof gapProblem>): string | null {
   const problem = gapProblem(...records)
-  return problem && textOf(problem)
+  return problem && problemText('slot_gap', problem)
 }
 
 const BEFORE: SlotRecord = { lsn: lsn(80), timeline: timeline(1), database: 'd', plugin: 'p', failover: false }

@@ -17,8 +17,8 @@ import {
   type SlotStates,
 } from '../../cluster/keys/logical-slots.ts'
 import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
-import { type Wording } from '../../cluster/problems/wording.ts'
 import { isOfPermanentSlot, isSameDefinition, isStillWanted } from '../../cluster/removed-slots.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
@@ -170,33 +170,16 @@ function continuesStream(slot: SlotFact, before: SlotRecord, fork: Lsn, slotsAsS
   return slotsAsStandby === null || slot.synced || position <= fork
 }
 
-const CAUSES: Readonly<Record<GapCause, string>> = {
-  missing: 'a primary was promoted without it',
-  lost: 'PostgreSQL invalidated it',
-  ahead: 'its consumer was ahead of the promoted standby',
-  demoted: 'this cluster became a standby cluster',
-  dropped: 'somebody dropped it',
-  removed: 'the agent dropped it while its entry in slots was removed or changed',
-  unmanaged: 'it was unused and is not in slots, so the agent dropped it',
-  expendable: 'it is expendable, and the agent gave it up before the disk was full',
-}
-
-/** The text of the member's problem about slot gaps; `null`: there is no gap. */
-export function gapProblem(records: SlotRecords): Wording | null {
+/** The member's problem about slot gaps, which names the first one; `null`: there is no gap. */
+export function gapProblem(records: SlotRecords): Observed<'slot_gap'> | null {
   const gaps = Object.entries(records).flatMap(([name, { gap, lsn, presumed, plugin }]) =>
     gap ? [{ name, lsn, presumed, plugin, ...gap }] : [],
   )
   const [first] = gaps
   if (!first) return null
-  const position = printLsn(first.lsn)
-  const more = gaps.length > 1 ? ` (${gaps.length} slots have gaps)` : ''
-  const presumedNote = first.presumed ? ', and the last primary may have created it just before it failed' : ''
-  const type = first.cause === 'expendable' && first.plugin === '' ? 'Physical' : 'Logical'
-  return {
-    headline: `${type} slot ${first.name} has a gap at ${position}${more}`,
-    detail: `${CAUSES[first.cause]}${presumedNote}`,
-    advice: `To resynchronize its consumer, first run: matriarchctl edit-config -s acknowledged_slot_gaps.${first.name}=${position}`,
-  }
+  const { name: slot, cause, lsn, presumed, plugin } = first
+  const isPhysical = cause === 'expendable' && plugin === ''
+  return { slot, position: printLsn(lsn), cause, isPhysical, isPresumed: Boolean(presumed), count: gaps.length }
 }
 
 /*

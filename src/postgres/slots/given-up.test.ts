@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { printSlotRecords, SlotRecords } from '../../cluster/keys/logical-slots.ts'
-import { textOf } from '../../cluster/problems/wording.ts'
+import { problemText } from '../../cluster/reports/member-problem.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
@@ -11,7 +11,7 @@ import { gapProblem, slotRecords, withGapsOfGivenUpSlots } from './gaps.ts'
 
 function gapText(...records: Parameters<typeof gapProblem>): string | null {
   const problem = gapProblem(...records)
-  return problem && textOf(problem)
+  return problem && problemText('slot_gap', problem)
 }
 
 const BASE = {

@@ -1,3 +1,4 @@
+import { problemText } from '../../cluster/reports/member-problem.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Context } from '../context.ts'
 import { isOwnFailoverSlot, ownSlotFate } from './failover-slots.ts'
@@ -43,22 +44,17 @@ export class SlotReports {
     const onlyCopies = observation.slots.filter(
       (slot) => observation.inRecovery && isOwnFailoverSlot(slot) && ownSlotFate(slot, input) === 'only-copy',
     )
-    const unusable = [
-      ...failures,
-      ...slotsWithStep('leave-last').map(
-        (name) =>
-          `Logical slot ${name} is kept, but its entry in slots, use_slots or this member's tags do not ask for it: correct that, or remove the entry`,
-      ),
-      ...onlyCopies.map(
-        ({ name }) =>
-          `The primary lacks failover slot ${name}, and this member has it: switch over to it, or run here SELECT pg_drop_replication_slot('${name}')`,
-      ),
+    const faults = [
+      ...failures.map((error) => ({ kind: 'failed', error }) as const),
+      ...slotsWithStep('leave-last').map((slot) => ({ kind: 'unwanted', slot }) as const),
+      ...onlyCopies.map(({ name }) => ({ kind: 'only_copy', slot: name }) as const),
     ]
+    const unusable = faults.map((fault) => problemText('slot_unusable', { faults: [fault] }))
     const active = slotsWithStep('leave-active').map(
       (name) => `Slot '${name}' should be dropped, but stays while a client is connected to it`,
     )
     this.#logNewErrors([...errors, ...active, ...unusable])
-    problems.report('slot_unusable', unusable.join('; ') || null)
+    problems.report('slot_unusable', faults.length === 0 ? null : { faults })
     const slots = slotsWithStep('leave-unmanaged').toSorted()
     problems.report('slot_unmanaged', slots.length === 0 ? null : { slots }, (text) => log.warning(text))
     // Only the leader reports gaps, which in a standby cluster is in recovery too.

@@ -5,7 +5,7 @@ import { memberDataFrom } from '../../cluster/keys/member.ts'
 import { parseStatus } from '../../cluster/keys/status.ts'
 import { version } from '../../cluster/keys/stored.ts'
 import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
-import { textOf } from '../../cluster/problems/wording.ts'
+import { problemText } from '../../cluster/reports/member-problem.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import { type JsonObject, printJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
@@ -18,7 +18,7 @@ import { isUnrecorded, withGapsOfReportedSlots, withPresumedSlots, withSlotsAtSh
 
 function gapText(...records: Parameters<typeof gapProblem>): string | null {
   const problem = gapProblem(...records)
-  return problem && textOf(problem)
+  return problem && problemText('slot_gap', problem)
 }
 
 const PERMANENT = { slots: { l: { database: 'd', plugin: 'p' } } }

@@ -159,7 +159,7 @@ export class WalKeeper implements GivenUpSlots {
     const walBytes = disk.segments.length * disk.segmentBytes
     const reserved = await reserveBytes(this.#directory)
     const threshold = freeSpaceThreshold(host.cluster().settings.minFreeWalBytes, disk)
-    if (problems.report('wal_threshold_refused', threshold.refusal)) log.error(String(threshold.refusal))
+    problems.report('wal_threshold_refused', threshold.refusal, (text) => log.error(text))
     // If all WAL is small compared with the free space, it does not matter what retains it. But a slot that was given up is still followed, until its
     // consumer has caught up.
     const isWalLarge = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import { problemText } from '../../cluster/reports/member-problem.ts'
 import { invalidSettings, invalidSettingText } from '../../cluster/settings/setting-table.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -138,10 +139,10 @@ test('a min_free_wal_space that is too small or too large for the disk is refuse
   const { disk } = facts()
   assert.deepEqual(freeSpaceThreshold(null, disk), { bytes: 200 * MB, refusal: null })
   assert.match(
-    String(freeSpaceThreshold(1001 * MB, disk).refusal),
+    problemText('wal_threshold_refused', freeSpaceThreshold(1001 * MB, disk).refusal ?? assert.fail()),
     /200MB is in force; expected: at least 128MB .* at most 1000MB/,
   )
-  assert.match(String(freeSpaceThreshold(200 * MB, { ...disk, segmentBytes: 64 * MB }).refusal), /at least 512MB/)
+  assert.equal(freeSpaceThreshold(200 * MB, { ...disk, segmentBytes: 64 * MB }).refusal?.minimum, 512 * MB)
   for (const value of ['127MB', 0, -1, '10%', false])
     assert.match(invalidSettings({ min_free_wal_space: value }).map(invalidSettingText).join(), /at least 128MB/)
 })

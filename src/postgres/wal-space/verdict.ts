@@ -1,7 +1,7 @@
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { entryForSlot, isUpgradeSlot } from '../../cluster/keys/logical-slots.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
-import { type Wording } from '../../cluster/problems/wording.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
@@ -83,20 +83,17 @@ const USUAL_WAL_SHARE = 0.15
 /** The archiver or a permanent slot counts as stuck if it retains this many segments. */
 const BLOCKING_SEGMENTS = 4
 
-/** The free space below which the agent acts (`min_free_wal_space`), and the reason if the configured value is refused. */
+/** The free space below which the agent acts (`min_free_wal_space`), and the problem if the configured value is refused. */
 export function freeSpaceThreshold(
   configured: number | null,
   { totalBytes, segmentBytes }: WalDisk,
-): { readonly bytes: number; readonly refusal: string | null } {
+): { readonly bytes: number; readonly refusal: Observed<'wal_threshold_refused'> | null } {
   const minimum = LEAST_SEGMENTS * segmentBytes
   const maximum = Math.max(minimum, totalBytes / 2)
   if (configured !== null && configured >= minimum && configured <= maximum) return { bytes: configured, refusal: null }
   const bytes = Math.max(minimum, totalBytes * DEFAULT_SHARE)
-  const mb = (size: number): string => `${Math.floor(size / 2 ** 20)}MB`
   const refusal =
-    configured === null
-      ? null
-      : `min_free_wal_space: ${mb(configured)} cannot work on this disk, so ${mb(bytes)} is in force; expected: at least ${mb(minimum)} (${LEAST_SEGMENTS} WAL segments) and at most ${mb(maximum)} (half of the disk)`
+    configured === null ? null : { configured, inForce: bytes, minimum, leastSegments: LEAST_SEGMENTS, maximum }
   return { bytes, refusal }
 }
 
@@ -202,29 +199,7 @@ export function holderName(holder: Holder): string {
   return holder.kind === 'wal_keep_size' ? holder.kind : names[holder.kind]
 }
 
-const SLOT_ADVICE: Readonly<Record<SlotStanding, string>> = {
-  'stalled member':
-    'Its member makes no progress. The agent stops retaining WAL for the slot before the disk is full; then the member needs the archive, or has to be reinitialized',
-  expendable: 'It is expendable: the agent stops retaining WAL for it before the disk is full, and reports the gap',
-  'moving member': 'Its member lags, and keeps the slot while it makes progress. Write less, or enlarge the disk',
-  synchronous:
-    'WAL is always retained for a synchronous standby. Bring that standby back, add another one, or enlarge the disk',
-  'switched off': 'Its member makes no progress, and give_up_member_slots is off. Bring it back, or enlarge the disk',
-  paused: 'WAL is retained for every slot while the cluster is paused. Start its consumer, resume, or enlarge the disk',
-  permanent:
-    'Start its consumer, or enlarge the disk. If the consumer can be resynchronized, set expendable: true for it in slots',
-  foreign: 'Start its consumer, drop the slot if it has none, or enlarge the disk',
-}
-
-const ADVICE = {
-  archiver: 'Unarchived WAL is never removed. Repair archive_command or make it faster, or enlarge the disk',
-  replay: 'Find out why replay lags or is paused, or enlarge the disk',
-  checkpoint: 'Lower max_wal_size, or enlarge the disk',
-  wal_keep_size: 'Lower wal_keep_size, or enlarge the disk',
-}
-
-/** The text contains no figures, because each change of it would rewrite the member key. */
-export function retentionProblem(holder: Holder): Wording {
-  const advice = holder.kind === 'slot' ? SLOT_ADVICE[holder.standing] : ADVICE[holder.kind]
-  return { headline: `WAL retained by ${holderName(holder)} is filling the disk`, advice }
+/** The facts have no figures, because each change of them would rewrite the member key. */
+export function retentionProblem(holder: Holder): Observed<'wal_retained'> {
+  return { by: holderName(holder), cause: holder.kind === 'slot' ? holder.standing : holder.kind }
 }

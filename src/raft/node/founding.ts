@@ -14,7 +14,7 @@ export function foundingRefusal(options: NodeOptions): string | null {
     ? 'raft.password is a password from the manual or an example'
     : isOpenToNetwork(options) && 'it would have neither a password nor TLS'
   if (!fault) return null
-  return `raft: no new group is founded, because ${fault}. Set raft.password to the same random text on every member, and restart them`
+  return `no new group is founded, because ${fault}. Set raft.password to the same random text on every member, and restart them`
 }
 
 /**

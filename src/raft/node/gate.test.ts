@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { budget, freePorts, LogBook, systemClock, systemRandom, until } from '../../../test/support/real.ts'
+import { type Observed, problemText } from '../../cluster/reports/member-problem.ts'
 import { RaftClient } from '../client/client.ts'
 import { addressOf } from '../replica/identity.ts'
 import { Gate } from '../transport/gate.ts'
@@ -29,7 +30,8 @@ async function openGroup(t: TestContext) {
   const dismissals = new Map<string, string | null>()
   const start = async (selfAddress: string, partners = [a, b, c].filter((one) => one !== selfAddress)) => {
     const bind = { host: '127.0.0.1', port: Number(selfAddress.split(':')[1]) }
-    const stopIfGroupReplaced = (reason: string | null) => void dismissals.set(selfAddress, reason)
+    const stopIfGroupReplaced = (exclusion: Observed<'raft_replaced'> | null) =>
+      void dismissals.set(selfAddress, exclusion && problemText('raft_replaced', exclusion))
     const host = { describe: async () => null, stopIfGroupReplaced }
     const options = { selfAddress, bind, partners, dataDir, password: null, tls: null }
     const started = await RaftNode.start(options, { ...deps, host })

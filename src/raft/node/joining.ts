@@ -2,8 +2,8 @@
 // for one cluster would mean two leader locks, so in doubt it waits and reports why. "Partners" are the addresses in `raft.partner_addrs`.
 
 import type { Budget, Clock } from '../../ports/clock.ts'
+import type { RaftWait } from '../../ports/insight.ts'
 import type { Log } from '../../ports/log.ts'
-import { LEADERLESS } from '../core/leaderless.ts'
 import { majority } from '../core/membership.ts'
 import type { NodeId } from '../core/types.ts'
 import { foundingSnapshotData } from '../replica/group.ts'
@@ -15,8 +15,10 @@ import { folderName } from './options.ts'
 import { areOfDifferentGroups } from './outsiders.ts'
 import { type MembershipReport, membershipReport, parseMembershipReport, type Request } from './requests.ts'
 
-/** The progress of joining. `arrived` means that this member has its seat (`isSeated`) and a leader. Until then `reason` says what it waits for. */
-export type JoinProgress = { readonly kind: 'arrived' } | { readonly kind: 'on the way'; readonly reason: string }
+/** The progress of joining. `arrived` means that this member has its seat (`isSeated`) and a leader. Until then `reason` is `wait` as a line of the log. */
+export type JoinProgress =
+  | { readonly kind: 'arrived' }
+  | { readonly kind: 'on the way'; readonly reason: string; readonly wait: RaftWait }
 
 interface JoiningDeps {
   readonly id: NodeId
@@ -44,6 +46,12 @@ interface Answers {
   readonly refusal: string | undefined
 }
 
+const IF_LOST =
+  'Start the other hosts, or repair the network to them. Only if most Raft logs are lost for good, run matriarchctl recover on a host with data'
+const NO_LEADER: RaftWait = { because: 'waiting for a leader', lacksOnlyLeader: true }
+
+const onTheWay = (wait: RaftWait): JoinProgress => ({ kind: 'on the way', reason: `raft: ${wait.because}`, wait })
+
 const ROUND_MS = 300
 const ANSWER_MS = 1000
 /** A voter waits this many rounds for a leader before it asks the other members. */
@@ -67,7 +75,7 @@ export class Joining {
    */
   #addressesOfSelf: readonly string[] = []
   #reportedMembers: readonly NodeId[] = []
-  #progress: JoinProgress = { kind: 'on the way', reason: 'raft: no peer was asked yet' }
+  #progress: JoinProgress = onTheWay({ because: 'no peer was asked yet' })
 
   constructor(deps: JoiningDeps) {
     this.#deps = deps
@@ -102,20 +110,21 @@ export class Joining {
     const { clock, log } = this.#deps
     for (let round = 0; !signal.aborted; round += 1) {
       const leaderChange = this.#deps.leaderChange()
-      const reason = await this.#round(round, signal)
-      if (reason === null) {
+      const wait = await this.#round(round, signal)
+      if (wait === null) {
         this.#hasEverJoined = true
         this.#progress = { kind: 'arrived' }
         return
       }
-      if (this.#progress.kind === 'on the way' && this.#progress.reason !== reason) log.info(reason)
-      this.#progress = { kind: 'on the way', reason }
+      if (this.#progress.kind === 'on the way' && this.#progress.wait.because !== wait.because)
+        log.info(`raft: ${wait.because}`)
+      this.#progress = onTheWay(wait)
       await clock.sleep(ROUND_MS, leaderChange)
     }
   }
 
   /** @returns why this member lacks its seat or a leader, or `null` if it has both */
-  async #round(round: number, signal: AbortSignal): Promise<string | null> {
+  async #round(round: number, signal: AbortSignal): Promise<RaftWait | null> {
     const { driver, id } = this.#deps
     const { raft } = driver.replica
     const { voters, learners } = raft.log.membership
@@ -126,25 +135,25 @@ export class Joining {
       // This member stays out, but still contacts the others now and then. That tells the group which has replaced its group that it is running
       // again.
       if (round % ROUNDS_BEFORE_ASKING === 0) await this.#askMemberships(signal)
-      return `raft: ${dismissal}`
+      return { because: dismissal }
     }
     if (hasSeat && raft.leader !== null) return null
-    if (driver.failure !== null) return driver.failure
+    if (driver.failure !== null) return { because: driver.failure }
     // A voter only waits for a leader, and asks the others just once in `ROUNDS_BEFORE_ASKING` rounds. In between it repeats its last reason.
     if (hasSeat && round % ROUNDS_BEFORE_ASKING !== ROUNDS_BEFORE_ASKING - 1)
-      return round > 0 && this.#progress.kind === 'on the way' ? this.#progress.reason : LEADERLESS.leader
+      return round > 0 && this.#progress.kind === 'on the way' ? this.#progress.wait : NO_LEADER
     const { reports, foreign, refusal } = await this.#askMemberships(signal)
     const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
-    // A group with a leader is joined. If any member, including this one, has a log but no leader, this one waits; `LEADERLESS` has the texts for
-    // that.
-    if (group) return this.#join(group, signal)
-    if (foreign.length > 0) return otherGroupText(id, foreign)
+    // A group with a leader is joined. If any member, including this one, has a log but no leader, this one waits.
+    if (group) return { because: await this.#join(group, signal) }
+    if (foreign.length > 0) return { because: otherGroupText(id, foreign) }
     const withLog = reports.filter((report) => report.voters.length > 0)
-    if (withLog.length > 0) return LEADERLESS.group(addressesOf(withLog))
-    if (!knowsNoMembers) return LEADERLESS.majority
-    if (refusal !== undefined) return `raft: ${refusal}`
+    if (withLog.length > 0)
+      return { ...NO_LEADER, because: `the group of ${addressesOf(withLog)} has no leader at the moment. ${IF_LOST}` }
+    if (!knowsNoMembers) return { ...NO_LEADER, because: `waiting for a majority of the group. ${IF_LOST}` }
+    if (refusal !== undefined) return { because: refusal }
     // The snapshot of a member that has founded the group may have arrived while this member was asking the others.
-    return raft.log.lastIndex > 0 ? LEADERLESS.leader : this.#foundGroup(reports)
+    return raft.log.lastIndex > 0 ? NO_LEADER : { because: this.#foundGroup(reports) }
   }
 
   /** Asks the others why no leader is heard. This member may have been removed, and would not be told so unasked. */
@@ -193,17 +202,17 @@ export class Joining {
    * Asks the member that has reported `group` to admit this one, unless it has its seat already. That member may forward the request once (`hops`), to
    * its leader. Returns what this member waits for next.
    */
-  async #join(group: MembershipReport, signal: AbortSignal): Promise<string | null> {
+  async #join(group: MembershipReport, signal: AbortSignal): Promise<string> {
     const { clock, call, id, driver } = this.#deps
-    if (isSeated(group, id)) return 'raft: waiting to hear from the leader'
+    if (isSeated(group, id)) return 'waiting to hear from the leader'
     this.#hasAskedToJoin = true
     const time = withinMs(clock, 2 * ANSWER_MS, signal)
     const asker = membershipReport(driver.replica)
     const outcome = await call(addressOf(group.id), { do: 'join', id, asker, hops: 1 }, time.budget)
     time.done()
-    if (outcome.kind !== 'answer') return `raft: joining the group of ${addressOf(group.id)}: ${outcome.reason}`
+    if (outcome.kind !== 'answer') return `joining the group of ${addressOf(group.id)}: ${outcome.reason}`
     const { failed } = outcome.body
-    return typeof failed === 'string' ? `raft: joining the group: ${failed}` : 'raft: joining the group'
+    return typeof failed === 'string' ? `joining the group: ${failed}` : 'joining the group'
   }
 
   /**
@@ -212,13 +221,13 @@ export class Joining {
    */
   #foundGroup(reports: readonly MembershipReport[]): string {
     const { id, partners, driver, log, newGroup, foundingRefusal } = this.#deps
-    if (!mayVote(id)) return `raft: waiting for ${partners.join(', ')} to found the group`
+    if (!mayVote(id)) return `waiting for ${partners.join(', ')} to found the group`
     const self = addressOf(id)
     const configured = [...new Set([self, ...partners])].sort()
     const emptyMembers = reports.filter((report) => mayVote(report.id) && configured.includes(addressOf(report.id)))
     const needed = majority(configured.length)
     if (emptyMembers.length + 1 < needed) {
-      const missing = `raft: to found the group, ${needed} of ${configured.join(', ')} must be there`
+      const missing = `to found the group, ${needed} of ${configured.join(', ')} must be there`
       const [alias] = this.#addressesOfSelf
       if (alias === undefined) return missing
       return `${missing}; what answers at ${alias} calls itself ${self}, as this member does: compare raft.self_addr there, and set raft.bind_addr where members share a host`
@@ -228,7 +237,7 @@ export class Joining {
     if (refusal !== null) return refusal
     const [founder] = configured
     if (founder !== self)
-      return `raft: waiting for ${founder} to found the group. If that host is lost, take it out of raft.partner_addrs`
+      return `waiting for ${founder} to found the group. If that host is lost, take it out of raft.partner_addrs`
     const voters = [id, ...emptyMembers.map((report) => report.id)]
     log.info(`raft: founding a group of ${voters.map(addressOf).join(', ')}`)
     // The founder gives itself a first snapshot that lists the voters, as if a leader had sent it, and then starts an election.
@@ -236,7 +245,7 @@ export class Joining {
     driver.step({ from: id, to: id, term: 1, body: { kind: 'snapshot', snapshot } })
     driver.replica.raft.campaign()
     driver.startWork()
-    return 'raft: waiting for the first election'
+    return 'waiting for the first election'
   }
 }
 
@@ -245,13 +254,13 @@ function addressesOf(reports: readonly MembershipReport[]): string {
 }
 
 function otherGroupText(id: NodeId, foreign: readonly MembershipReport[]): string {
-  return `raft: this member stays out: its log is of another group than that of ${addressesOf(foreign)}. It may hold the real data: do not empty it. If they have no data, run matriarchctl recover here. To join them, stop it, move ${folderName(addressOf(id))} out of raft.data_dir and start it. If they have data, move its data directory away too before that start, and keep it: it may have commits that they lack. See "Another group's log" in docs/disaster-recovery.md`
+  return `this member stays out: its log is of another group than that of ${addressesOf(foreign)}. It may hold the real data: do not empty it. If they have no data, run matriarchctl recover here. To join them, stop it, move ${folderName(addressOf(id))} out of raft.data_dir and start it. If they have data, move its data directory away too before that start, and keep it: it may have commits that they lack. See "Another group's log" in docs/disaster-recovery.md`
 }
 
 /** Gives the reason if the others have a leader but no longer list this member, or belong to another group. Otherwise it returns `null`. */
 function whyNoLeaderIsHeard(id: NodeId, { reports, foreign }: Answers): string | null {
   const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
-  if (!group) return foreign.length > 0 ? otherGroupText(id, foreign) : null
+  if (!group) return foreign.length > 0 ? `raft: ${otherGroupText(id, foreign)}` : null
   if (group.voters.includes(id) || group.learners.includes(id)) return null
   const members = group.voters.map(addressOf).join(', ')
   return `raft: this member does not belong to the group of ${members} any more; a restart lets it join again`

@@ -25,8 +25,8 @@ test('after one member has founded a replacement group, the others stop serving 
     for (const selfAddress of addresses) {
       const bind = { host: '127.0.0.1', port: Number(selfAddress.split(':')[1]) }
       const partners = [a, b, c].filter((one) => one !== selfAddress)
-      const dismiss = (reason: string | null) =>
-        void (reason ? dismissed.add(selfAddress) : dismissed.delete(selfAddress))
+      const dismiss = (exclusion: object | null) =>
+        void (exclusion ? dismissed.add(selfAddress) : dismissed.delete(selfAddress))
       const host = { describe: async () => null, stopIfGroupReplaced: dismiss }
       const options = { selfAddress, bind, partners, dataDir, password: null, tls: null }
       const started = await RaftNode.start(options, { ...deps, host })

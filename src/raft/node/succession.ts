@@ -9,7 +9,9 @@
  * This file also answers the two requests of `recover` itself: `survey` reports this member's log and data, and `refound` makes it found the
  * successor.
  */
+
 import { join } from 'node:path'
+import { type Observed, problemText } from '../../cluster/reports/member-problem.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { readTextIfExists } from '../../files/read.ts'
@@ -94,13 +96,18 @@ export class Succession {
 
   /** Why this member stays out after `matriarchctl recover` has replaced its group, or `null` if that is not the case. */
   get whyExcluded(): string | null {
+    const exclusion = this.#exclusion
+    return exclusion && problemText('raft_replaced', exclusion)
+  }
+
+  get #exclusion(): Observed<'raft_replaced'> | null {
     const { raft, group } = this.#deps.driver.replica
     const successor = this.#successorInEffect
     if (successor === null) return null
     const { id } = raft.status
     // A member is dismissed if the successor does not list it.
     if (!isDismissed({ id, group, successor })) return null
-    return `matriarchctl recover has replaced this member's Raft group, so it stays out and runs no PostgreSQL. It may hold commits that the cluster lacks. To take it back, run on ${successor.members.map(addressOf)[0]}: matriarchctl raft add ${addressOf(id)}`
+    return { address: addressOf(id), survivor: successor.members.map(addressOf)[0] ?? '' }
   }
 
   /**
@@ -172,7 +179,7 @@ export class Succession {
         })
       }
       await this.#store()
-      host?.stopIfGroupReplaced(this.whyExcluded)
+      host?.stopIfGroupReplaced(this.#exclusion)
       await nextTick(clock, ASK_EVERY_MS, signal)
     }
   }
@@ -226,7 +233,7 @@ export class Succession {
     this.#knownSuccessor = reported
     const { whyExcluded: dismissal } = this
     if (dismissal !== null && before === null) log.error(`raft: ${dismissal}`)
-    host?.stopIfGroupReplaced(dismissal)
+    host?.stopIfGroupReplaced(this.#exclusion)
     void this.#store()
   }
 

@@ -10,13 +10,12 @@ const COPY_BYTES = 1e9
 export class FollowerWatch {
   #awaySince: Instant | null = null
 
-  /** @returns the problem that the user has to fix, or `null` if there is none */
-  findProblem(followers: readonly SubscriptionState[], isSubscribed: boolean, now: Instant): string | null {
+  /** Whether a follower has been away for so long that the user has to act. */
+  isUnfollowed(followers: readonly SubscriptionState[], isSubscribed: boolean, now: Instant): boolean {
     const away = followers.filter(
       ({ isActive, lagBytes }) => !isActive && (isSubscribed || (lagBytes ?? 0) > COPY_BYTES),
     )
     this.#awaySince = away.length === 0 ? null : (this.#awaySince ?? now)
-    if (this.#awaySince === null || elapsedMs(this.#awaySince, now) < AWAY_MS) return null
-    return 'the other cluster of the upgrade does not follow, and WAL piles up here: see matriarchctl upgrade status'
+    return this.#awaySince !== null && elapsedMs(this.#awaySince, now) >= AWAY_MS
   }
 }

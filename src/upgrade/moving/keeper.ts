@@ -1,4 +1,5 @@
 import type { ClusterView } from '../../cluster/keys/view.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import type { Json } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
@@ -82,7 +83,7 @@ export class UpgradeKeeper {
   #checkQueue: Promise<unknown> = Promise.resolve()
   #pendingChecks = 0
   readonly #followers = new FollowerWatch()
-  #problem: string | null = null
+  #isUnfollowed = false
   #ctlAskedAt: Instant | null = null
   /** The cutover or rollback that is under way, and when this leader first saw it. */
   #moving: { readonly step: number; readonly since: Instant } | null = null
@@ -105,8 +106,8 @@ export class UpgradeKeeper {
   }
 
   /** The problem that the user has to fix. */
-  get problem(): string | null {
-    return this.hasOtherSide && this.#parts.facts().leads ? this.#problem : null
+  get problem(): Observed<'upgrade_unfollowed'> | null {
+    return this.hasOtherSide && this.#parts.facts().leads && this.#isUnfollowed ? {} : null
   }
 
   /** Must be called in each cycle. It never waits. */
@@ -387,7 +388,7 @@ export class UpgradeKeeper {
   async #checkFollowers(record: UpgradeRecord, isOpenHere: boolean): Promise<void> {
     const { server, clock } = this.#parts
     const followers = isOpenHere && !record.isFinished ? await server.followers(record) : []
-    this.#problem = this.#followers.findProblem(followers, this.#isSubscribed, clock.now())
+    this.#isUnfollowed = this.#followers.isUnfollowed(followers, this.#isSubscribed, clock.now())
   }
 
   #publishRouting(routed: UpgradeRouting | null): void {

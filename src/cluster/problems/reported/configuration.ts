@@ -1,7 +1,20 @@
 /* What a member reports about its configuration, its certificates and its installation. */
 
 import * as v from 'valibot'
-import { type Circumstances, line, lines, type Proposal, type Report, reported, worded } from '../kind.ts'
+import { type Output, tagged } from '../../text/schema.ts'
+import {
+  type Circumstances,
+  line,
+  lines,
+  type Proposal,
+  quote,
+  type Report,
+  relayed,
+  reported,
+  reportedInCases,
+  several,
+  when,
+} from '../kind.ts'
 import { propose } from '../remedies.ts'
 
 function withManifest(
@@ -16,28 +29,109 @@ function withManifest(
   ]
 }
 
+/** The most characters for a list of ignored values, so that the count of the rest still fits into the member key. */
+const LISTED_MAX = 270
+
+/** Joins as many of the `count` faults as fit, and counts the rest. */
+function joinWithinLimit([first = '', ...others]: readonly string[], count: number): string {
+  let shown = first
+  for (const [i, fault] of others.entries()) {
+    if (shown.length + fault.length > LISTED_MAX) return `${shown}; and ${count - 1 - i} more, see the log`
+    shown = `${shown}; ${fault}`
+  }
+  return shown
+}
+
+/** The programs without which a member still runs, and the safeguard that it then lacks. */
+const WITHOUT = {
+  pg_waldump: 'the WAL is not checked before a start',
+  pg_amcheck: 'restored data are not checked for corruption',
+}
+
+const settings = several(v.object({ name: line, value: quote }))
+
+function settingsText(list: Output<typeof settings>): string {
+  return list.map(({ name, value }) => `${name} = '${value}'`).join(', ')
+}
+
+/** How a running server's configuration differs from the one that the agent has written. */
+const difference = tagged('of', { files: { names: lines }, standbys: { live: quote, wanted: quote }, recovery: {} })
+export type Difference = Output<typeof difference>
+
+export function differenceText(found: Difference): string {
+  if (found.of === 'files') return `another program has changed ${found.names.join(' and ')}`
+  if (found.of === 'recovery') return "the standby's recovery settings are not the agent's"
+  return `PostgreSQL runs with synchronous_standby_names = '${found.live}' instead of '${found.wanted}'`
+}
+
 export const CONFIGURATION = {
-  dynamic_configuration: worded({
-    meaning: 'A value in the dynamic configuration is invalid, so the agent does not use it.',
-    remedy: 'Correct the named key with `matriarchctl edit-config`.',
-    isShared: 'if alike',
-    remedies: (report, around) => withManifest(report, around, 'Correct the named key in the manifest.'),
-  }),
-  access_file_refused: worded({
-    meaning: 'PostgreSQL rejects access rules.',
-    remedy: 'Correct the named line in `postgresql.pg_hba` or `postgresql.pg_ident`.',
-    isShared: 'if alike',
-  }),
-  parameter_refused: worded({
-    meaning: 'PostgreSQL rejects a parameter.',
-    remedy: 'Correct the named parameter with `matriarchctl edit-config --pg NAME=VALUE`, or in the file that sets it.',
-    reasons: ['preload_library_refused'],
-    isShared: 'if alike',
-    remedies: (report, around) =>
-      report.reasons.includes('preload_library_refused')
-        ? [propose('repair', 'Install the missing library on every host, or take it out of the parameter.')]
-        : withManifest(report, around, 'Correct the named parameter in spec.postgresql.parameters.'),
-  }),
+  dynamic_configuration: reported(
+    { faults: several(quote), count: v.number(), keys: lines },
+    {
+      meaning: 'A value in the dynamic configuration is invalid, so the agent does not use it.',
+      remedy: 'Correct the named key with `matriarchctl edit-config`.',
+      isShared: 'if alike',
+      remedies: (report, around) => withManifest(report, around, 'Correct the named key in the manifest.'),
+      subjects: ({ keys }) => keys,
+      say: ({ faults, count }) => joinWithinLimit(faults, count),
+    },
+  ),
+  access_file_refused: reported(
+    {
+      files: several(
+        v.object({ name: line, rules: several(v.object({ line: v.number(), error: line })), isRestored: v.boolean() }),
+      ),
+    },
+    {
+      meaning: 'PostgreSQL rejects access rules.',
+      remedy: 'Correct the named line in `postgresql.pg_hba` or `postgresql.pg_ident`.',
+      isShared: 'if alike',
+      subjects: ({ files }) => files.map(({ name }) => name),
+      say: ({ files }) =>
+        files
+          .flatMap(({ name, rules, isRestored }) => [
+            `PostgreSQL refuses ${name}: ${rules.map((rule) => `line ${rule.line}: ${rule.error}`).join('; ')}`,
+            isRestored ? 'the last rules that it accepted stay in force' : 'it will not start with them',
+          ])
+          .join('; '),
+    },
+  ),
+  parameter_refused: reportedInCases(
+    {
+      broken_files: when(
+        { faults: several(quote) },
+        ({ faults }) =>
+          `PostgreSQL will not start again, and may use no change of its configuration: ${faults.join('; ')}`,
+      ),
+      left_out: when(
+        { reverted: settings, unset: settings, unknown: lines, readOnly: lines },
+        ({ reverted, unset, unknown, readOnly }) =>
+          [
+            reverted.length > 0 && `PostgreSQL refuses ${settingsText(reverted)}; the last good values stay in force`,
+            unset.length > 0 && `PostgreSQL refuses ${settingsText(unset)}; the agent leaves that out`,
+            unknown.length > 0 && `no effect, for PostgreSQL has no such parameter or value: ${unknown.join(', ')}`,
+            readOnly.length > 0 && `the agent leaves out what is read-only in PostgreSQL: ${readOnly.join(', ')}`,
+          ]
+            .filter(Boolean)
+            .join('; '),
+      ),
+    },
+    {
+      meaning: 'PostgreSQL rejects a parameter.',
+      remedy:
+        'Correct the named parameter with `matriarchctl edit-config --pg NAME=VALUE`, or in the file that sets it.',
+      reasons: ['preload_library_refused'],
+      isShared: 'if alike',
+      remedies: (report, around) =>
+        report.reasons.includes('preload_library_refused')
+          ? [propose('repair', 'Install the missing library on every host, or take it out of the parameter.')]
+          : withManifest(report, around, 'Correct the named parameter in spec.postgresql.parameters.'),
+      subjects: (facts) =>
+        facts.case === 'broken_files'
+          ? []
+          : [...[...facts.reverted, ...facts.unset].map(({ name }) => name), ...facts.unknown, ...facts.readOnly],
+    },
+  ),
   parameters_reverted: reported(
     { names: lines, error: line },
     {
@@ -66,12 +160,31 @@ export const CONFIGURATION = {
       }),
     },
   ),
-  configuration_differs: worded({
-    meaning: 'A file that the agent writes was [edited](operations.md#settings-without-effect).',
-    remedy: 'Put your own settings into `postgresql.base.conf`, and access rules into `postgresql.pg_hba`.',
-    causes: { own: ['disk_full'] },
-  }),
-  setting_ignored: worded({
+  configuration_differs: reportedInCases(
+    {
+      unrepairable: when({ error: quote }, ({ error }) => `the configuration files cannot be repaired: ${error}`),
+      edited: when(
+        { unrepaired: v.nullable(difference), isPaused: v.boolean(), replaced: lines, tolerated: lines },
+        ({ unrepaired, isPaused, replaced, tolerated }) =>
+          [
+            unrepaired &&
+              `${differenceText(unrepaired)}${isPaused ? '. It is repaired when the pause ends' : ', and a reload has not changed that'}`,
+            replaced.length > 0 &&
+              `the configured access rules have replaced edited ones. Configure what you need of ${replaced.join(' and ')}, then delete it`,
+            tolerated.length > 0 &&
+              `another program has changed ${tolerated.join(' and ')}. The edit lasts until the agent next writes that file. Put it into the configuration, or undo it with matriarchctl reload`,
+          ]
+            .filter(Boolean)
+            .join('. Also, '),
+      ),
+    },
+    {
+      meaning: 'A file that the agent writes was [edited](operations.md#settings-without-effect).',
+      remedy: 'Put your own settings into `postgresql.base.conf`, and access rules into `postgresql.pg_hba`.',
+      causes: { own: ['disk_full'] },
+    },
+  ),
+  setting_ignored: relayed({
     severity: 'note',
     meaning:
       'A setting [has no effect](operations.md#settings-without-effect). `GET /patroni` has it in `ignored_settings`.',
@@ -88,15 +201,23 @@ export const CONFIGURATION = {
       }),
     },
   ),
-  certificate_unusable: worded({
-    meaning: 'A certificate is expired or mismatched, so new connections fail.',
-    remedy: '[Renew it](security.md#expired-certificates), or replace the file and reload the agent.',
-  }),
-  certificate_expires: worded({
-    severity: 'warning',
-    meaning: 'A certificate or CA expires within 30 days.',
-    remedy: '[Renew it](security.md#renew-the-certificates), or replace the file and reload the agent.',
-  }),
+  certificate_unusable: reported(
+    { faults: several(quote) },
+    {
+      meaning: 'A certificate is expired or mismatched, so new connections fail.',
+      remedy: '[Renew it](security.md#expired-certificates), or replace the file and reload the agent.',
+      say: ({ faults }) => faults.join('; '),
+    },
+  ),
+  certificate_expires: reported(
+    { faults: several(quote) },
+    {
+      severity: 'warning',
+      meaning: 'A certificate or CA expires within 30 days.',
+      remedy: '[Renew it](security.md#renew-the-certificates), or replace the file and reload the agent.',
+      say: ({ faults }) => faults.join('; '),
+    },
+  ),
   ca_rotation_unfinished: reported(
     { signer: v.picklist(['old', 'new']) },
     {
@@ -149,11 +270,18 @@ export const CONFIGURATION = {
       }),
     },
   ),
-  program_missing: worded({
-    severity: 'warning',
-    meaning: 'Without `pg_waldump` the member cannot check its WAL, and without `pg_amcheck` its backups.',
-    remedy: 'Install it (`postgresql-contrib` on Red Hat). Then run `matriarchctl doctor`.',
-  }),
+  program_missing: reported(
+    { programs: several(v.picklist(['pg_waldump', 'pg_amcheck'])), binDir: line },
+    {
+      severity: 'warning',
+      meaning: 'Without `pg_waldump` the member cannot check its WAL, and without `pg_amcheck` its backups.',
+      remedy: 'Install it (`postgresql-contrib` on Red Hat). Then run `matriarchctl doctor`.',
+      say: ({ programs, binDir }) => ({
+        headline: `there is no ${programs.join(' or ')} in ${binDir || 'PATH'}, so ${programs.map((one) => WITHOUT[one]).join(', and ')}`,
+        advice: 'On Red Hat and Fedora, install postgresql-contrib',
+      }),
+    },
+  ),
   no_lease_guard: reported(
     { error: line },
     {

@@ -3,8 +3,9 @@
 import * as v from 'valibot'
 import { commandLine } from '../../text/command-line.ts'
 import { namesText } from '../../text/quantities.ts'
-import { type Circumstances, line, lines, type Proposal, reported, worded } from '../kind.ts'
+import { type Circumstances, line, lines, type Proposal, quote, reported, reportedInCases, when } from '../kind.ts'
 import { propose, unknownLoss } from '../remedies.ts'
+import type { Wording } from '../wording.ts'
 
 function rejoin({ scope }: Circumstances, text: string): Proposal {
   return propose('rejoin_site', text, {
@@ -18,6 +19,10 @@ function keepOpen({ scope }: Circumstances, condition: string): Proposal {
     command: commandLine`matriarchctl edit-config ${scope} --set partner_site.keep_open=true`,
     loses: unknownLoss('every commit that the partner site has taken as a primary, or still takes (split-brain)'),
   })
+}
+
+function noNewCluster(detail: string, advice?: string): Wording {
+  return { headline: 'No new cluster is created', detail, ...(advice && { advice }) }
 }
 
 export const DCS = {
@@ -57,11 +62,16 @@ export const DCS = {
             },
     },
   ),
-  raft_replaced: worded({
-    meaning: '`matriarchctl recover` has left this member out.',
-    remedy:
-      'It may hold commits that the cluster lacks. Copy its data directory, then [take it back](disaster-recovery.md#most-hosts-are-lost).',
-  }),
+  raft_replaced: reported(
+    { address: line, survivor: line },
+    {
+      meaning: '`matriarchctl recover` has left this member out.',
+      remedy:
+        'It may hold commits that the cluster lacks. Copy its data directory, then [take it back](disaster-recovery.md#most-hosts-are-lost).',
+      say: ({ address, survivor }) =>
+        `matriarchctl recover has replaced this member's Raft group, so it stays out and runs no PostgreSQL. It may hold commits that the cluster lacks. To take it back, run on ${survivor}: matriarchctl raft add ${address}`,
+    },
+  ),
   raft_storage: reported(
     { error: line, isOnlySlow: v.boolean() },
     {
@@ -76,33 +86,58 @@ export const DCS = {
       }),
     },
   ),
-  bootstrap_waits: worded({
-    meaning:
-      'No cluster is [created](choose-dcs.md#creating-the-cluster), because another member may have data or a password is unfit.',
-    remedy: 'Start the member that has the data, or correct the named passwords.',
-    reasons: ['members_absent'],
-    isShared: 'always',
-    remedies: ({ reasons, usual }) =>
-      reasons.includes('members_absent')
-        ? [
-            propose('start_host', 'Start the absent agents.'),
-            propose(
-              'bootstrap',
-              'Only if a host is gone for good and had no data that you need, create the cluster without it.',
-              {
-                command: 'matriarchctl bootstrap',
-                loses: unknownLoss('any data on that host'),
-              },
-            ),
-          ]
-        : [usual],
-  }),
-  dcs_outdated: worded({
-    meaning:
-      'The DCS is older than the data, as after a restore from a snapshot, so the member does not take the leader lock.',
-    remedy:
-      'Start all members. A [manual failover](troubleshooting.md#the-dcs-does-not-answer) loses the commits that only an absent member has.',
-  }),
+  bootstrap_waits: reportedInCases(
+    {
+      has_data: when({ member: line }, ({ member }) => noNewCluster(`${member} has data`)),
+      earlier_raft_log: when({}, () =>
+        noNewCluster('a member has the Raft log of an earlier group, and may have its data'),
+      ),
+      unreadable: when({ member: line }, ({ member }) => noNewCluster(`${member} cannot read its data directory`)),
+      old_data: when({}, () =>
+        noNewCluster('a member has data that were set aside for a copy', 'Stop its agent, and move them back'),
+      ),
+      absent: when({ members: lines }, ({ members }) => {
+        const [is, its] = members.length === 1 ? ['is', 'its agent'] : ['are', 'their agents']
+        return noNewCluster(
+          `${namesText(members)} ${is} absent and may hold the data of an earlier cluster`,
+          `Waiting for ${its} to start`,
+        )
+      }),
+      refused: when({ because: quote }, ({ because }) => noNewCluster(because)),
+    },
+    {
+      meaning:
+        'No cluster is [created](choose-dcs.md#creating-the-cluster), because another member may have data or a password is unfit.',
+      remedy: 'Start the member that has the data, or correct the named passwords.',
+      reasons: ['members_absent'],
+      isShared: 'always',
+      remedies: ({ reasons, usual }) =>
+        reasons.includes('members_absent')
+          ? [
+              propose('start_host', 'Start the absent agents.'),
+              propose(
+                'bootstrap',
+                'Only if a host is gone for good and had no data that you need, create the cluster without it.',
+                {
+                  command: 'matriarchctl bootstrap',
+                  loses: unknownLoss('any data on that host'),
+                },
+              ),
+            ]
+          : [usual],
+    },
+  ),
+  dcs_outdated: reported(
+    { objection: quote },
+    {
+      meaning:
+        'The DCS is older than the data, as after a restore from a snapshot, so the member does not take the leader lock.',
+      remedy:
+        'Start all members. A [manual failover](troubleshooting.md#the-dcs-does-not-answer) loses the commits that only an absent member has.',
+      // The rule of the election words its objection, which the journal has too.
+      say: ({ objection }) => objection,
+    },
+  ),
   dcs_write_fails: reported(
     { error: line },
     {

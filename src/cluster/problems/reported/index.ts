@@ -1,4 +1,4 @@
-import { worded } from '../kind.ts'
+import { relayed } from '../kind.ts'
 import { CONFIGURATION } from './configuration.ts'
 import { DCS } from './dcs.ts'
 import { REPLICATION } from './replication.ts'
@@ -12,7 +12,7 @@ export const REPORTED = {
   ...REPLICATION,
   ...DCS,
   ...STORAGE,
-  other: worded({
+  other: relayed({
     meaning: 'A newer release reports an unknown code.',
     remedy: 'Look it up in the manual of that release.',
   }),

@@ -1,19 +1,28 @@
-/* What a member reports about following the leader, about synchronous standbys and about replication slots. */
+/* What a member reports about synchronous standbys and about replication slots. */
 
 import * as v from 'valibot'
-import { commandLine } from '../../text/command-line.ts'
+import { tagged } from '../../text/schema.ts'
+import { INCOMPLETE_WAL_KINDS } from '../../wal/wal-end.ts'
 import { REPLICA_IS_OUT } from '../causes.ts'
-import { type Circumstances, line, lines, type Proposal, reported, worded } from '../kind.ts'
-import { startRemedy, streamRemedy } from '../known-errors.ts'
+import { keyOf, line, lines, quote, reported, reportedInCases, several, when } from '../kind.ts'
 import { awaitStandbys, byPlaybook, propose, strictModeRemedies } from '../remedies.ts'
+import { FOLLOWING } from './following.ts'
 
-/** An agent advises reinitializing after it has compared its data with the leader's. That is unsafe once that leader is gone. */
-function reinitialize(around: Circumstances, text: string, more: Partial<Proposal> = {}): Proposal {
-  if (!around.hasSourceForCopy) return propose('wait', 'Keep its data until another member is known to lead.')
-  return propose('reinit', text, {
-    command: commandLine`matriarchctl reinit ${around.scope} ${around.member ?? ''}`,
-    ...more,
-  })
+const CHECKPOINTER_IS_BUSY = "PostgreSQL's checkpointer has not been seen to read synchronous_standby_names"
+const PROMOTION_WAITS = 'a promotion would wait until the running restartpoint ends'
+
+const UNTIL_STREAMED = 'It neither votes nor leads until it has streamed from a primary'
+const KEEP_DATA = 'It may hold commits that no other member has: keep its data, and start the other members'
+
+const GAP_CAUSES = {
+  missing: 'a primary was promoted without it',
+  lost: 'PostgreSQL invalidated it',
+  ahead: 'its consumer was ahead of the promoted standby',
+  demoted: 'this cluster became a standby cluster',
+  dropped: 'somebody dropped it',
+  removed: 'the agent dropped it while its entry in slots was removed or changed',
+  unmanaged: 'it was unused and is not in slots, so the agent dropped it',
+  expendable: 'it is expendable, and the agent gave it up before the disk was full',
 }
 
 export const REPLICATION = {
@@ -27,54 +36,25 @@ export const REPLICATION = {
       remedies: (_, around) => strictModeRemedies(around),
     },
   ),
-  sync_not_enforced: worded({
-    meaning:
-      'A [busy checkpointer](replication-modes.md#a-busy-checkpointer) keeps commits from waiting for a standby. On a primary they have one copy meanwhile, and on a standby a promotion waits.',
-    remedy:
-      'It ends with the running checkpoint or restartpoint. To let a waiting promotion go ahead with one copy, run `matriarchctl edit-config -s synchronous_mode_strict=false -s primary_start_timeout=0`, and restore both afterwards.',
-  }),
-  cannot_reach_leader: worded({
-    meaning: 'The replica receives no WAL.',
-    remedy:
-      'Repair what the error names. Only if the WAL was removed, and no archive has it, [reinitialize](#before-you-reinitialize) the replica.',
-    reasons: ['wal_not_known_missing', 'new_copy_helps', 'earlier_timeline', 'cause_in_log'],
-    causes: { own: ['disk_full', 'disk_stalled', 'cannot_rewind'], any: ['logins_wait'] },
-    overrulesAdvice: ({ reasons }, { hasSourceForCopy }) =>
-      !hasSourceForCopy && (reasons.includes('earlier_timeline') || reasons.includes('new_copy_helps')),
-    remedies({ text, reasons, advice, usual }, around) {
-      // Its position suggests that it has not diverged, but nothing can prove that any more.
-      if (reasons.includes('earlier_timeline'))
-        return [reinitialize(around, 'Copy its data directory if you want to keep it. Then reinitialize it.')]
-      if (reasons.includes('new_copy_helps')) return [reinitialize(around, 'Reinitialize it.')]
-      const quotesError = reasons.includes('wal_not_known_missing') || (reasons.includes('cause_in_log') && !advice)
-      return [quotesError ? streamRemedy(text, around) : usual]
+  sync_not_enforced: reportedInCases(
+    {
+      primary: when({}, () => ({ headline: 'commits may have only one copy', detail: CHECKPOINTER_IS_BUSY })),
+      standby: when({}, () => ({ headline: PROMOTION_WAITS, detail: CHECKPOINTER_IS_BUSY })),
+      paused: when({}, () => `${PROMOTION_WAITS}, because the cluster is paused`),
+      no_placeholder: when({ member: line }, ({ member }) => ({
+        headline: 'a promotion would wait for a running restartpoint',
+        detail: 'PostgreSQL has not read the placeholder in synchronous_standby_names',
+        advice: `Correct any error in its configuration files, and run matriarchctl restart for ${member}`,
+      })),
     },
-  }),
-  cannot_rewind: worded({
-    meaning: 'The member cannot follow the leader, or be rewound.',
-    remedy:
-      'Remove the obstacle. It may hold [commits that the leader lacks](data-safety.md#commits-lost-in-a-failover), so copy its data directory before you [reinitialize](#before-you-reinitialize) it.',
-    reasons: ['new_copy_helps'],
-    overrulesAdvice: ({ reasons }, { hasSourceForCopy }) => reasons.includes('new_copy_helps') && !hasSourceForCopy,
-    remedies({ reasons, usual }, around) {
-      if (!reasons.includes('new_copy_helps')) return [usual]
-      const text = 'Copy its data directory if you need its last commits. Then reinitialize it.'
-      return [reinitialize(around, text, { loses: around.divergedLoss })]
+    {
+      meaning:
+        'A [busy checkpointer](replication-modes.md#a-busy-checkpointer) keeps commits from waiting for a standby. On a primary they have one copy meanwhile, and on a standby a promotion waits.',
+      remedy:
+        'It ends with the running checkpoint or restartpoint. To let a waiting promotion go ahead with one copy, run `matriarchctl edit-config -s synchronous_mode_strict=false -s primary_start_timeout=0`, and restore both afterwards.',
     },
-  }),
-  cannot_copy: worded({
-    meaning: 'A replica cannot be created.',
-    remedy: "Correct what the error names. The agent's log has the rest, and the agent retries.",
-    reasons: ['old_data_immovable'],
-    remedies: ({ text, reasons, usual }, around) => [
-      reasons.includes('old_data_immovable')
-        ? propose(
-            'repair',
-            'The old data are in the way. Let the agent write to the data directory and its parent, or stop it and move the data to a safe place. It then makes the copy.',
-          )
-        : (startRemedy(text, around) ?? usual),
-    ],
-  }),
+  ),
+  ...FOLLOWING,
   strict_mode_suspended: reported(
     {},
     {
@@ -115,15 +95,41 @@ export const REPLICATION = {
       }),
     },
   ),
-  wal_incomplete: worded({
-    meaning: 'The member may lack confirmed WAL, and neither votes nor leads until it streams.',
-    remedy: 'Start the other members. A manual failover to it loses what it lacks.',
-  }),
-  foreign_sender: worded({
-    meaning:
-      "A [foreign client](replication-modes.md#a-foreign-standby-uses-a-members-name) uses a member's `application_name`.",
-    remedy: 'Find it in `pg_stat_replication`, and rename or stop it.',
-  }),
+  wal_incomplete: reported(
+    { kind: v.picklist(INCOMPLETE_WAL_KINDS), evidence: quote },
+    {
+      meaning: 'The member may lack confirmed WAL, and neither votes nor leads until it streams.',
+      remedy: 'Start the other members. A manual failover to it loses what it lacks.',
+      say({ kind, evidence: headline }) {
+        if (kind === 'unreadable primary')
+          return {
+            headline,
+            advice: `It neither votes nor leads. ${KEEP_DATA}. Reinitialize it once one of them leads`,
+          }
+        return { headline, advice: kind === 'unreadable' ? `${UNTIL_STREAMED}. ${KEEP_DATA}` : UNTIL_STREAMED }
+      },
+    },
+  ),
+  foreign_sender: reported(
+    { member: line, addresses: several(v.nullable(line)), connections: v.number(), isDuplicate: v.boolean() },
+    {
+      meaning:
+        "A [foreign client](replication-modes.md#a-foreign-standby-uses-a-members-name) uses a member's `application_name`.",
+      remedy: 'Find it in `pg_stat_replication`, and rename or stop it.',
+      say({ member, addresses, connections, isDuplicate }) {
+        const from = addresses
+          .map((address) => address ?? 'a local socket')
+          .sort()
+          .join(' and ')
+        return {
+          headline: isDuplicate
+            ? `${connections} replication connections, from ${from}, use the application_name of ${member}`
+            : `A replication connection from ${from} uses the application_name of ${member}, and nothing shows that it is that member`,
+          advice: `So ${member} is no synchronous standby. Find the foreign client in pg_stat_replication, and rename or stop it`,
+        }
+      },
+    },
+  ),
   standby_slow: reported(
     { standbys: lines },
     {
@@ -133,15 +139,46 @@ export const REPLICATION = {
         `Commits wait for seconds, because the synchronous standby ${standbys.join(', ')} takes WAL too slowly`,
     },
   ),
-  slot_gap: worded({
-    meaning: "A logical slot's consumer cannot get every change.",
-    remedy:
-      'Switch over to a member with an intact copy, or [acknowledge the gap](cdc.md) and resynchronize the consumer.',
-  }),
-  slot_unusable: worded({
-    meaning: 'A slot cannot be created or safely dropped.',
-    remedy: 'Correct the entry in `slots`, or switch over to the member that has the slot.',
-  }),
+  slot_gap: reported(
+    {
+      slot: line,
+      position: line,
+      cause: keyOf(GAP_CAUSES),
+      isPhysical: v.boolean(),
+      isPresumed: v.boolean(),
+      count: v.number(),
+    },
+    {
+      meaning: "A logical slot's consumer cannot get every change.",
+      remedy:
+        'Switch over to a member with an intact copy, or [acknowledge the gap](cdc.md) and resynchronize the consumer.',
+      say: ({ slot, position, cause, isPhysical, isPresumed, count }) => ({
+        headline: `${isPhysical ? 'Physical' : 'Logical'} slot ${slot} has a gap at ${position}${count > 1 ? ` (${count} slots have gaps)` : ''}`,
+        detail: `${GAP_CAUSES[cause]}${isPresumed ? ', and the last primary may have created it just before it failed' : ''}`,
+        advice: `To resynchronize its consumer, first run: matriarchctl edit-config -s acknowledged_slot_gaps.${slot}=${position}`,
+      }),
+    },
+  ),
+  slot_unusable: reported(
+    {
+      faults: several(
+        tagged('kind', { failed: { error: quote }, unwanted: { slot: line }, only_copy: { slot: line } }),
+      ),
+    },
+    {
+      meaning: 'A slot cannot be created or safely dropped.',
+      remedy: 'Correct the entry in `slots`, or switch over to the member that has the slot.',
+      say: ({ faults }) =>
+        faults
+          .map((fault) => {
+            if (fault.kind === 'failed') return fault.error
+            return fault.kind === 'unwanted'
+              ? `Logical slot ${fault.slot} is kept, but its entry in slots, use_slots or this member's tags do not ask for it: correct that, or remove the entry`
+              : `The primary lacks failover slot ${fault.slot}, and this member has it: switch over to it, or run here SELECT pg_drop_replication_slot('${fault.slot}')`
+          })
+          .join('; '),
+    },
+  ),
   slot_not_ready: reported(
     { shortfall: line },
     {

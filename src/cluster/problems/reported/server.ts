@@ -2,8 +2,20 @@
 
 import * as v from 'valibot'
 import { commandLine } from '../../text/command-line.ts'
+import { printUtcSeconds } from '../../text/timestamp.ts'
 import { CANNOT_RUN } from '../causes.ts'
-import { type Circumstances, line, lines, type Proposal, reported, worded } from '../kind.ts'
+import {
+  type Circumstances,
+  line,
+  lines,
+  moment,
+  type Proposal,
+  quote,
+  reported,
+  reportedInCases,
+  several,
+  when,
+} from '../kind.ts'
 import { connectionRemedy, startRemedy } from '../known-errors.ts'
 import { awaitStandbys, logCommand, propose, readLog } from '../remedies.ts'
 
@@ -29,6 +41,8 @@ function readOnlyRemedies({ scope, isOnKubernetes, isConfiguredReadOnly }: Circu
   const command = commandLine`matriarchctl edit-config ${scope} --pg ${READ_ONLY}=off`
   return [propose('edit_config', 'The dynamic configuration sets it, so turn it off there.', { command })]
 }
+
+const CANNOT_BE_STARTED = 'PostgreSQL cannot be started'
 
 export const SERVER = {
   manual_recovery: reported(
@@ -81,37 +95,104 @@ export const SERVER = {
       say: ({ error }) => ({ headline: 'the agent cannot query its own PostgreSQL', detail: `ERROR: ${error}` }),
     },
   ),
-  cannot_start: worded({
-    meaning: 'PostgreSQL does not start, which alone proves no damage.',
-    remedy: 'Correct what the text or the PostgreSQL log names. The agent retries.',
-    reasons: ['half_rewound_immovable', 'cause_in_log'],
-    causes: { own: [...CANNOT_RUN, 'disk_stalled', 'processes_hang'] },
-    remedies({ text, reasons, advice, usual }, around) {
-      // Half-rewound data are of no use, so nothing is lost with them.
-      if (reasons.includes('half_rewound_immovable'))
-        return [
-          propose(
-            'reinit',
-            'pg_rewind did not finish, so these data cannot be started. Once another member leads, reinitialize it.',
-            {
-              command: commandLine`matriarchctl reinit ${around.scope} ${around.member ?? ''}`,
-            },
-          ),
-        ]
-      const known = reasons.includes('cause_in_log') ? null : (advice ?? startRemedy(text, around))
-      return [known ?? { ...usual, command: logCommand(around) }]
+  cannot_start: reportedInCases(
+    {
+      fatal: when({ error: quote }, ({ error }) => ({ headline: 'PostgreSQL does not start', detail: error })),
+      no_fatal_line: when({ isOnKubernetes: v.boolean() }, ({ isOnKubernetes }) => ({
+        headline: 'PostgreSQL ends while it starts, and the agent can read no FATAL line',
+        advice: `Look in the output of the agent (${isOnKubernetes ? 'kubectl logs' : 'journalctl'}), in log_directory or in syslog`,
+      })),
+      not_launched: when({ error: quote }, ({ error }) => ({ headline: CANNOT_BE_STARTED, detail: error })),
+      initdb_failed: when({ error: quote }, ({ error }) => ({
+        headline: 'initdb failed',
+        detail: error,
+        advice: 'Correct bootstrap.initdb or the host, and start the agent again',
+      })),
+      recovery_not_begun: when({ error: quote }, ({ error }) => ({
+        headline: 'the crash recovery of PostgreSQL cannot begin',
+        detail: error,
+      })),
+      recovery_failed: when({ error: quote }, ({ error }) => ({
+        headline: 'the crash recovery of PostgreSQL failed',
+        detail: error,
+      })),
+      immovable: when(
+        { path: line, state: v.picklist(['half rewound', 'an unfinished copy']), error: quote },
+        ({ path, state, error }) => ({
+          headline: CANNOT_BE_STARTED,
+          detail: `${path} is ${state}, and cannot be moved aside: ${error}`,
+          advice: 'Nothing was deleted. Once another member leads, matriarchctl reinit replaces it',
+        }),
+      ),
+      // `markers` is `null` if the command that removes them would not fit into the member key.
+      unfinished_work: when(
+        { because: quote, isBootstrap: v.boolean(), markers: v.nullable(lines) },
+        ({ because, isBootstrap, markers }) => {
+          const condition = isBootstrap
+            ? 'For a new attempt, move its files away. To use them without that setup'
+            : 'It needs a leader. Only if you have restored other data there'
+          const command = markers
+            ? `run: rm ${markers.map((path) => commandLine`${path}`).join(' ')}`
+            : "run the command in the agent's log"
+          return { headline: 'The data directory is not started', detail: because, advice: `${condition}, ${command}` }
+        },
+      ),
     },
-  }),
-  foreign_data: worded({
-    meaning: 'The data have another system identifier, so the agent exits. It deletes nothing.',
-    remedy:
-      'This member may hold the real data. [Find out which cluster is the right one](disaster-recovery.md#another-system-identifier) before you remove anything.',
-  }),
-  data_unusable: worded({
-    meaning: 'The data directory is unreadable or holds no database.',
-    remedy:
-      'Check the mount, the permissions, `postgresql.bin_dir` and the kernel log. [Reinitialize](#before-you-reinitialize) only if the data are damaged.',
-  }),
+    {
+      meaning: 'PostgreSQL does not start, which alone proves no damage.',
+      remedy: 'Correct what the text or the PostgreSQL log names. The agent retries.',
+      reasons: ['half_rewound_immovable', 'cause_in_log'],
+      causes: { own: [...CANNOT_RUN, 'disk_stalled', 'processes_hang'] },
+      remedies({ text, reasons, advice, usual }, around) {
+        // Half-rewound data are of no use, so nothing is lost with them.
+        if (reasons.includes('half_rewound_immovable'))
+          return [
+            propose(
+              'reinit',
+              'pg_rewind did not finish, so these data cannot be started. Once another member leads, reinitialize it.',
+              {
+                command: commandLine`matriarchctl reinit ${around.scope} ${around.member ?? ''}`,
+              },
+            ),
+          ]
+        const known = reasons.includes('cause_in_log') ? null : (advice ?? startRemedy(text, around))
+        return [known ?? { ...usual, command: logCommand(around) }]
+      },
+    },
+  ),
+  foreign_data: reported(
+    { own: line, cluster: line },
+    {
+      meaning: 'The data have another system identifier, so the agent exits. It deletes nothing.',
+      remedy:
+        'This member may hold the real data. [Find out which cluster is the right one](disaster-recovery.md#another-system-identifier) before you remove anything.',
+      say: ({ own, cluster }) => ({
+        headline: 'system ID mismatch',
+        detail: `its data is of ${own}, the cluster is ${cluster}`,
+        advice:
+          'It stays out, and may hold the real data: do not empty or reinitialize it. Find out which is the right one: see "Another system identifier" in docs/disaster-recovery.md',
+      }),
+    },
+  ),
+  data_unusable: reportedInCases(
+    {
+      no_database: when({}, () => ({
+        headline: 'pg_controldata finds no database in its data directory',
+        detail: 'the copy is incomplete or damaged, or postgresql.bin_dir is wrong',
+        advice:
+          'Check the kernel log for disk errors first. It may hold the real data: see docs/data-safety.md before you replace it',
+      })),
+      unreadable: when({ error: quote }, ({ error }) => ({
+        headline: 'its data directory cannot be read',
+        detail: error,
+      })),
+    },
+    {
+      meaning: 'The data directory is unreadable or holds no database.',
+      remedy:
+        'Check the mount, the permissions, `postgresql.bin_dir` and the kernel log. [Reinitialize](#before-you-reinitialize) only if the data are damaged.',
+    },
+  ),
   shutdown_waits: reported(
     { awaited: line },
     {
@@ -178,12 +259,17 @@ export const SERVER = {
       }),
     },
   ),
-  backend_crashed: worded({
-    severity: 'note',
-    meaning: 'A PostgreSQL process crashed in the last 4 minutes.',
-    remedy: 'The PostgreSQL log names its query. Signal 9 usually means the OOM killer.',
-    remedies: (_, around) => [readLog(around)],
-  }),
+  backend_crashed: reported(
+    { noticedMs: moment },
+    {
+      severity: 'note',
+      meaning: 'A PostgreSQL process crashed in the last 4 minutes.',
+      remedy: 'The PostgreSQL log names its query. Signal 9 usually means the OOM killer.',
+      remedies: (_, around) => [readLog(around)],
+      say: ({ noticedMs }) =>
+        `a PostgreSQL process crashed or was killed before ${printUtcSeconds(noticedMs)}, which ended all sessions. Look for it in the PostgreSQL log: signal 9 usually means the OOM killer`,
+    },
+  ),
   way_back: reported(
     { major: line },
     {
@@ -211,16 +297,41 @@ export const SERVER = {
       say: ({ error }) => ({ headline: 'the in-place upgrade is blocked', detail: error }),
     },
   ),
-  upgrade_unfollowed: worded({
-    meaning: "An [upgrade's](upgrade.md) other cluster does not replicate, and retains WAL here.",
-    remedy: 'Start or repair the other cluster, and watch the free disk space.',
-  }),
-  router_fails: worded({
-    meaning: 'A router or its PgBouncer has failed, so clients may be unable to connect.',
-    remedy: 'Check the service and the log of the [router](routing.md) and of its PgBouncer.',
-  }),
-  citus_nodes: worded({
-    meaning: 'The coordinator cannot update its nodes.',
-    remedy: "Check that the coordinator can log in to that [group's](cdc.md#citus) primary.",
-  }),
+  upgrade_unfollowed: reported(
+    {},
+    {
+      meaning: "An [upgrade's](upgrade.md) other cluster does not replicate, and retains WAL here.",
+      remedy: 'Start or repair the other cluster, and watch the free disk space.',
+      say: () =>
+        'the other cluster of the upgrade does not follow, and WAL piles up here: see matriarchctl upgrade status',
+    },
+  ),
+  router_fails: reportedInCases(
+    {
+      failing: when(
+        { routers: lines },
+        ({ routers }) =>
+          `a router's PgBouncer is dead or out of its control, or one of its ports is taken. Run matriarch router check on ${routers.join(', ')}`,
+      ),
+      absent: when(
+        { routers: lines },
+        ({ routers }) =>
+          `no router is connected any more, so its clients do not follow the primary. Unless it was removed on purpose, start matriarch router on ${routers.join(', ')}`,
+      ),
+    },
+    {
+      meaning: 'A router or its PgBouncer has failed, so clients may be unable to connect.',
+      remedy: 'Check the service and the log of the [router](routing.md) and of its PgBouncer.',
+      subjects: ({ routers }) => routers,
+    },
+  ),
+  citus_nodes: reported(
+    { failures: several(v.object({ group: v.number(), error: quote })) },
+    {
+      meaning: 'The coordinator cannot update its nodes.',
+      remedy: "Check that the coordinator can log in to that [group's](cdc.md#citus) primary.",
+      say: ({ failures }) =>
+        `pg_dist_node of the coordinator is not right ${failures.map(({ group, error }) => `for group ${group}: ${error}`).join('; ')}`,
+    },
+  ),
 }

@@ -1,6 +1,9 @@
 /* What a member reports about its disks, the WAL archive and backups. */
+
 import * as v from 'valibot'
-import { line, lines, reported, worded } from '../kind.ts'
+import { printUtcSeconds } from '../../text/timestamp.ts'
+import { gapText } from '../../wal/recovery-window.ts'
+import { keyOf, line, lines, moment, quote, reported, reportedInCases, when } from '../kind.ts'
 import { logCommand, moveOtherFiles, propose } from '../remedies.ts'
 
 const CANNOT_WRITE = 'PostgreSQL cannot write. Never delete files in pg_wal'
@@ -14,26 +17,106 @@ const DISKS = {
   },
 } as const
 
+const FAILED_WORK = {
+  look: 'no backup can be made',
+  full: 'a full backup has failed',
+  incremental: 'an incremental backup has failed',
+  test: 'a test restore has failed',
+}
+
+const NOT_ARCHIVED = 'WAL is not archived'
+const UNTIL_ARCHIVED = 'Until it is fixed the disk fills up, and backups lack what is written now'
+
+/** By what retains the WAL. For a slot, that is why it is kept. */
+const RETENTION_ADVICE = {
+  'stalled member':
+    'Its member makes no progress. The agent stops retaining WAL for the slot before the disk is full; then the member needs the archive, or has to be reinitialized',
+  expendable: 'It is expendable: the agent stops retaining WAL for it before the disk is full, and reports the gap',
+  'moving member': 'Its member lags, and keeps the slot while it makes progress. Write less, or enlarge the disk',
+  synchronous:
+    'WAL is always retained for a synchronous standby. Bring that standby back, add another one, or enlarge the disk',
+  'switched off': 'Its member makes no progress, and give_up_member_slots is off. Bring it back, or enlarge the disk',
+  paused: 'WAL is retained for every slot while the cluster is paused. Start its consumer, resume, or enlarge the disk',
+  permanent:
+    'Start its consumer, or enlarge the disk. If the consumer can be resynchronized, set expendable: true for it in slots',
+  foreign: 'Start its consumer, drop the slot if it has none, or enlarge the disk',
+  archiver: 'Unarchived WAL is never removed. Repair archive_command or make it faster, or enlarge the disk',
+  replay: 'Find out why replay lags or is paused, or enlarge the disk',
+  checkpoint: 'Lower max_wal_size, or enlarge the disk',
+  wal_keep_size: 'Lower wal_keep_size, or enlarge the disk',
+}
+
+const megabytes = (bytes: number): string => `${Math.floor(bytes / 2 ** 20)}MB`
+
 export const STORAGE = {
-  archive_fails: worded({
-    meaning: 'WAL archiving fails, so `pg_wal` grows and PITR cannot reach recent commits.',
-    remedy: 'Repair the archive or the access to it. Never delete files in `pg_wal`.',
-    reasons: ['cause_in_log'],
-    causes: { any: ['archive_fails'] },
-    remedies: ({ reasons, manual }, around) => [
-      { ...manual, command: reasons.includes('cause_in_log') ? logCommand(around) : null },
-    ],
-  }),
-  archive_behind: worded({
-    meaning: 'WAL is archived more slowly than it is written, so `pg_wal` grows and PITR cannot reach recent commits.',
-    remedy: 'Write less, or give archiving more bandwidth, CPU or processes. Never delete files in `pg_wal`.',
-  }),
-  wal_not_archived: worded({
-    meaning:
-      'The archive may lack WAL [from before a change of primary](backups.md#the-archive-after-a-change-of-primary).',
-    remedy: 'Repair the archive, start the former primary, or take a new backup.',
-    causes: { any: ['archive_fails'] },
-  }),
+  archive_fails: reportedInCases(
+    {
+      error: when({ file: v.nullable(line), error: quote }, ({ file, error }) => ({
+        headline: NOT_ARCHIVED,
+        detail: `archive_command fails for ${file}: ${error}`,
+      })),
+      unknown_error: when(
+        { file: v.nullable(line), lastArchivedMs: v.nullable(moment) },
+        ({ file, lastArchivedMs }) => ({
+          headline: NOT_ARCHIVED,
+          detail: `archive_command fails for ${file}${lastArchivedMs === null ? '' : `; the last file was archived at ${printUtcSeconds(lastArchivedMs)}`}`,
+          advice: `The log of PostgreSQL says why. ${UNTIL_ARCHIVED}`,
+        }),
+      ),
+      stalled: when({ sinceMs: moment }, ({ sinceMs }) => ({
+        headline: NOT_ARCHIVED,
+        detail: `none since ${printUtcSeconds(sinceMs)}, although nothing is refused: archive_command hangs, or is empty`,
+        advice: UNTIL_ARCHIVED,
+      })),
+    },
+    {
+      meaning: 'WAL archiving fails, so `pg_wal` grows and PITR cannot reach recent commits.',
+      remedy: 'Repair the archive or the access to it. Never delete files in `pg_wal`.',
+      reasons: ['cause_in_log'],
+      causes: { any: ['archive_fails'] },
+      remedies: ({ reasons, manual }, around) => [
+        { ...manual, command: reasons.includes('cause_in_log') ? logCommand(around) : null },
+      ],
+    },
+  ),
+  archive_behind: reported(
+    { minutes: v.number() },
+    {
+      meaning:
+        'WAL is archived more slowly than it is written, so `pg_wal` grows and PITR cannot reach recent commits.',
+      remedy: 'Write less, or give archiving more bandwidth, CPU or processes. Never delete files in `pg_wal`.',
+      say: ({ minutes }) =>
+        `WAL archiving falls behind: the oldest waiting segment is over ${minutes} minutes old, and the backlog has grown`,
+    },
+  ),
+  wal_not_archived: reportedInCases(
+    {
+      unsaved: when(
+        { range: line, error: quote },
+        ({ range, error }) =>
+          `WAL is neither archived nor saved (${range}): ${error}. Repair archive_command. If PostgreSQL recycles it first, the archive has a gap: take a new backup`,
+      ),
+      of_former_primary: when(
+        { oldest: line, error: quote },
+        ({ oldest, error }) =>
+          `the archive may lack the former primary's WAL from ${oldest} on: ${error}. Start that member, or take a new backup`,
+      ),
+      missing: when({ range: line, folder: line }, ({ range, folder }) => ({
+        headline: `the archive may lack ${range}, and PITR cannot pass such a gap`,
+        advice: `Start the former primary, or take a new backup and then delete ${folder}`,
+      })),
+      saved: when({ range: line, folder: line }, ({ range, folder }) => ({
+        headline: `archive_command has not taken ${range}, and PITR cannot pass such a gap`,
+        advice: `The agent keeps trying with the copies in ${folder}`,
+      })),
+    },
+    {
+      meaning:
+        'The archive may lack WAL [from before a change of primary](backups.md#the-archive-after-a-change-of-primary).',
+      remedy: 'Repair the archive, start the former primary, or take a new backup.',
+      causes: { any: ['archive_fails'] },
+    },
+  ),
   restore_hangs: reported(
     { program: v.nullable(line), isSkipped: v.boolean() },
     {
@@ -97,11 +180,18 @@ export const STORAGE = {
       ],
     },
   ),
-  wal_retained: worded({
-    severity: 'warning',
-    meaning: 'Retained WAL is [filling the disk](troubleshooting.md#when-pg_wal-is-full).',
-    remedy: 'Repair the slot, archiver or setting that the text names.',
-  }),
+  wal_retained: reported(
+    { by: line, cause: keyOf(RETENTION_ADVICE) },
+    {
+      severity: 'warning',
+      meaning: 'Retained WAL is [filling the disk](troubleshooting.md#when-pg_wal-is-full).',
+      remedy: 'Repair the slot, archiver or setting that the text names.',
+      say: ({ by, cause }) => ({
+        headline: `WAL retained by ${by} is filling the disk`,
+        advice: RETENTION_ADVICE[cause],
+      }),
+    },
+  ),
   wal_dir_unused: reported(
     { walDir: line, obstacle: line },
     {
@@ -111,10 +201,21 @@ export const STORAGE = {
       say: ({ walDir, obstacle }) => ({ headline: `pg_wal is not in ${walDir}`, detail: obstacle }),
     },
   ),
-  wal_threshold_refused: worded({
-    meaning: '`min_free_wal_space` does not fit this disk, so the default is in force.',
-    remedy: 'Set a value in that range, or remove the setting.',
-  }),
+  wal_threshold_refused: reported(
+    {
+      configured: v.number(),
+      inForce: v.number(),
+      minimum: v.number(),
+      leastSegments: v.number(),
+      maximum: v.number(),
+    },
+    {
+      meaning: '`min_free_wal_space` does not fit this disk, so the default is in force.',
+      remedy: 'Set a value in that range, or remove the setting.',
+      say: ({ configured, inForce, minimum, leastSegments, maximum }) =>
+        `min_free_wal_space: ${megabytes(configured)} cannot work on this disk, so ${megabytes(inForce)} is in force; expected: at least ${megabytes(minimum)} (${leastSegments} WAL segments) and at most ${megabytes(maximum)} (half of the disk)`,
+    },
+  ),
   slot_given_up: reported(
     { slots: lines },
     {
@@ -126,19 +227,46 @@ export const STORAGE = {
       }),
     },
   ),
-  backup_unconfigured: worded({
-    meaning: 'The member cannot use the backup repository, and would archive no WAL as the primary.',
-    remedy:
-      'Install pgBackRest, or mount the shared directory. If no member has the settings, [repeat the setup](backups.md#set-up).',
-  }),
-  archive_gap: worded({
-    meaning:
-      'PITR cannot reach a [gap](backups.md#the-recovery-window) in the archive. The report ends 24 hours after the next backup.',
-    remedy: 'The leader takes a backup by itself. If a former primary still has the WAL, start it.',
-  }),
-  backup_fails: worded({
-    meaning: 'A backup, restore test or expiry failed.',
-    remedy: 'Correct that, then take a new [backup](backups.md). Keep the older backups until it succeeds.',
-    causes: { any: ['archive_fails'] },
-  }),
+  backup_unconfigured: reported(
+    { error: quote },
+    {
+      meaning: 'The member cannot use the backup repository, and would archive no WAL as the primary.',
+      remedy:
+        'Install pgBackRest, or mount the shared directory. If no member has the settings, [repeat the setup](backups.md#set-up).',
+      say: ({ error }) => `pgBackRest is not configured, so this member cannot archive WAL: ${error}`,
+    },
+  ),
+  archive_gap: reportedInCases(
+    {
+      gap: when({ fromMs: v.nullable(moment), untilMs: v.nullable(moment), missing: line }, (gap) =>
+        gap.untilMs === null ? gapText(gap) : `${gapText(gap)}. A backup protects all that is newer`,
+      ),
+      newest_backup: when({}, () => 'the repository lacks the WAL that its newest backup needs'),
+    },
+    {
+      meaning:
+        'PITR cannot reach a [gap](backups.md#the-recovery-window) in the archive. The report ends 24 hours after the next backup.',
+      remedy: 'The leader takes a backup by itself. If a former primary still has the WAL, start it.',
+    },
+  ),
+  backup_fails: reportedInCases(
+    {
+      failed: when(
+        { work: v.picklist(['look', 'full', 'incremental', 'test']), error: quote },
+        ({ work, error }) => `${FAILED_WORK[work]}: ${error}`,
+      ),
+      bad_backup: when(
+        { label: line, error: quote },
+        ({ label, error }) => `the backup ${label} cannot be used: ${error}`,
+      ),
+      upkeep: when({ error: quote }, ({ error }) => error),
+    },
+    {
+      meaning: 'A backup, restore test or expiry failed.',
+      remedy: 'Correct that, then take a new [backup](backups.md). Keep the older backups until it succeeds.',
+      causes: { any: ['archive_fails'] },
+      // The cluster is a copy, and may not write to the repository. That also explains why archiving fails.
+      reasons: ['copy_refused'],
+    },
+  ),
 }

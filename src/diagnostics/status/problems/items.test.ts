@@ -6,15 +6,15 @@ import type { Problem } from '../../../cluster/reports/problem.ts'
 import { itemsOf } from './items.ts'
 
 const on = (member: string | null, one: Found): Problem => describe(one, unknownCircumstances('orders', member))
-const noCopy = (detail: string): Found => memberProblem('cannot_copy', { headline: 'no copy', detail })
+const noCopy = (error: string): Found => memberProblem('cannot_copy', { case: 'failed', error, oldData: null })
 
 const shown = (...problems: Problem[]): unknown =>
   itemsOf(problems).map(({ members, headline, details }) => [members.join(), headline, ...details])
 
 test('the headline of a problem says what is wrong, and the evidence and the advice are shown beneath it', () => {
-  const failure = { headline: 'PostgreSQL does not start', detail: 'FATAL: no space. Really', advice: 'Make room' }
+  const failure = { case: 'initdb_failed', error: 'FATAL: no space. Really' } as const
   assert.deepEqual(shown(on('n1', memberProblem('cannot_start', failure))), [
-    ['n1', 'PostgreSQL does not start', 'FATAL: no space. Really. Make room'],
+    ['n1', 'initdb failed', 'FATAL: no space. Really. Correct bootstrap.initdb or the host, and start the agent again'],
   ])
 })
 
@@ -46,7 +46,7 @@ test('the same problem on several members is one item, with each command once', 
 
 test('details that differ between the members are shown for each member', () => {
   assert.deepEqual(shown(on('n1', noCopy('refused')), on('n2', noCopy('timeout'))), [
-    ['n1,n2', 'no copy', 'n1: refused', 'n2: timeout'],
+    ['n1,n2', "no copy of the cluster's data could be made", 'n1: refused', 'n2: timeout'],
   ])
 })
 

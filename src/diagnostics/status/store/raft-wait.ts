@@ -7,7 +7,6 @@ import { describe, found, unknownCircumstances } from '../../../cluster/problems
 import { memberProblem } from '../../../cluster/reports/member-problem.ts'
 import type { Problem } from '../../../cluster/reports/problem.ts'
 import type { RaftGroup } from '../../../ports/insight.ts'
-import { isWaitForLeader } from '../../../raft/core/leaderless.ts'
 import { majority } from '../../../raft/core/membership.ts'
 import type { ClusterState } from '../state.ts'
 
@@ -18,14 +17,14 @@ export function waitingProblem(name: string, { self, members, configured = [], w
   const [present, needed] = [voters.length - absent.length, majority(voters.length)]
   const around = unknownCircumstances('', name)
   // Starting other agents helps only if the Raft node waits for a leader. Any other reason for its wait has a remedy of its own.
-  const lacksOnlyLeader = waiting === undefined || isWaitForLeader(waiting)
+  const lacksOnlyLeader = waiting === undefined || waiting.lacksOnlyLeader
   if (voters.length > 0 && present < needed && lacksOnlyLeader)
     return describe(
       found('raft_majority_lost', { teller: null, present, needed, absent, hosts: absent, survivor: null }),
       around,
     )
   const partners = voters.length === 0 ? configured.filter((address) => address !== self) : []
-  const because = waiting?.replace(/^raft: /, '') ?? 'the group has not answered its first read'
+  const because = waiting?.because ?? 'the group has not answered its first read'
   return describe(memberProblem('raft_waits', { because, partners }), around)
 }
 

@@ -61,12 +61,12 @@ function section(title: string, { blockers, changes, ignored }: Effects): string
   return `${title}\n${(lines.length > 0 ? lines : ['no findings']).map((line) => `  ${line}\n`).join('')}`
 }
 
-/** Sorts the findings on the operator's settings. Each of `refusals` begins with its key, and that key is not listed as ignored too. */
+/** Sorts the findings on the operator's settings. A refused key is not listed as ignored too. */
 function settingFindings({ settings, problems, unknown, refusals }: SettingsOutcome): Effects {
-  const isRefused = (key: string): boolean => refusals.some((line) => line.startsWith(`${key} `))
+  const isRefused = (key: string): boolean => refusals.some((one) => one.key === key)
   return {
     blockers: [
-      ...refusals,
+      ...refusals.map(problemText),
       ...(settings.docker_image === '' ? ['docker_image is not set'] : []),
       ...spiloImage('docker_image', settings.docker_image),
     ],

@@ -1,5 +1,6 @@
 import type { MemberProblem } from '../../../cluster/reports/member-problem.ts'
 import { inManifestTerms } from '../manifest-terms.ts'
+import { namesIn } from '../problems.ts'
 import type { Manifest } from './manifest.ts'
 
 /**
@@ -17,12 +18,13 @@ export function refusedFields(manifest: Manifest, problems: readonly MemberProbl
   return [...new Set(lines)]
 }
 
-function fieldsOf({ spec }: Manifest, { code, text }: MemberProblem): readonly string[] {
+function fieldsOf({ spec }: Manifest, problem: MemberProblem): readonly string[] {
+  const { code } = problem
   if (code === 'access_file_refused')
-    return spec.patroni.pgHba && text.includes('pg_hba') ? ['spec.patroni.pg_hba'] : []
+    return spec.patroni.pgHba && namesIn(problem).includes('pg_hba.conf') ? ['spec.patroni.pg_hba'] : []
   if (code !== 'parameter_refused' && code !== 'dynamic_configuration') return []
-  const words = new Set(text.toLowerCase().split(/[\s,;:]+|postgresql\.parameters\./))
+  const names = new Set(namesIn(problem).map((name) => name.toLowerCase().replace(/^.*postgresql\.parameters\./, '')))
   return Object.keys(spec.parameters)
-    .filter((name) => words.has(name.toLowerCase()))
+    .filter((name) => names.has(name.toLowerCase()))
     .map((name) => `spec.postgresql.parameters.${name}`)
 }

@@ -1,4 +1,4 @@
-import type { Observed } from '../../../cluster/reports/member-problem.ts'
+import { type Observed, problemText } from '../../../cluster/reports/member-problem.ts'
 import { inOneLine } from '../../../cluster/text/values.ts'
 import { nullableText, type SqlRow, textColumn } from '../../connection/sql.ts'
 import type { LeftOut, Setting } from '../../core/settings-plan.ts'
@@ -78,7 +78,7 @@ export class RefusedConfigCheck {
     const { customBootstrap, refusedAccess } = this.#files.state
     const { log, problems } = this.#parts
     if (customBootstrap) return
-    let broken: string | null = null
+    let broken: Observed<'parameter_refused'> | null = null
     try {
       for (const file of accessFilesOf(this.#files.majorVersion)) await this.#checkAccessFile(file, signal)
       await this.#checkSettings(signal)
@@ -86,10 +86,9 @@ export class RefusedConfigCheck {
     } catch (error) {
       log.error(`What PostgreSQL refuses could not be taken out of its files: ${errorText(error)}`)
     }
-    const rules = [...refusedAccess.values()].map((one) => one.complaint)
-    problems.report('access_file_refused', rules.length === 0 ? null : rules.join('; '))
-    const hasChanged = problems.report('parameter_refused', broken ?? this.#leftOutReport())
-    if (hasChanged && broken !== null) log.error(broken)
+    const files = [...refusedAccess.values()].map(({ refusal }) => refusal)
+    problems.report('access_file_refused', files.length === 0 ? null : { files })
+    problems.report('parameter_refused', broken ?? this.#leftOutReport(), (text) => broken && log.error(text))
   }
 
   /**
@@ -113,10 +112,9 @@ export class RefusedConfigCheck {
       return
     }
     const good = await lastAccepted(file, config, text)
-    const what = `PostgreSQL refuses ${file}: ${refused.slice(0, 3).map(refusedRuleText).join('; ')}`
-    const rest = good === null ? 'it will not start with them' : 'the last rules that it accepted stay in force'
-    this.#files.state.refusedAccess.set(file, { text, complaint: `${what}; ${rest}` })
-    this.#parts.log.error(`${what}; ${rest}`)
+    const refusal = { name: file, rules: refused.slice(0, 3).map(refusedRule), isRestored: good !== null }
+    this.#files.state.refusedAccess.set(file, { text, refusal })
+    this.#parts.log.error(problemText('access_file_refused', { files: [refusal] }))
     if (good !== null) await this.#files.putAccessFile(file, config, good)
   }
 
@@ -149,15 +147,15 @@ export class RefusedConfigCheck {
   }
 
   /** @returns what the DBA has to correct; `null`: there is nothing, or the server does not answer */
-  async #brokenFiles(signal: AbortSignal): Promise<string | null> {
+  async #brokenFiles(signal: AbortSignal): Promise<Observed<'parameter_refused'> | null> {
     const broken = await this.#errors(BROKEN_LINES, signal)
     if (broken.length === 0) return null
-    const lines = broken.map((row) => {
+    const faults = broken.map((row) => {
       const name = nullableText(row, 'name')
       const place = `${nullableText(row, 'sourcefile') ?? 'a file'} line ${Number(row['sourceline'])}`
       return `${place}: ${name === null ? '' : `${name}: `}${nullableText(row, 'error') ?? ''}`
     })
-    return `PostgreSQL will not start again, and may use no change of its configuration: ${lines.join('; ')}`
+    return { case: 'broken_files', faults }
   }
 
   /** Records the list of libraries in the parameter `name` as refused if one is missing. `accepted`, the list without those, is written instead. */
@@ -188,30 +186,24 @@ export class RefusedConfigCheck {
         why && reasons.includes(why.reason) && name !== 'promote_trigger_file' ? [{ name, kept, ...why }] : [],
       )
     const refusedByPlan = leftOut('refused value')
-    const shown = (list: readonly Setting[]): string => list.map(({ name, value }) => `${name} = '${value}'`).join(', ')
     const refusedByServer = Array.from(refusedValues, ([name, { value }]) => ({ name, value }))
-    const values = shown([...refusedByServer, ...refusedByPlan.filter(({ kept }) => kept !== null)])
-    const unset = shown(refusedByPlan.filter(({ kept }) => kept === null))
-    const names = (...reasons: readonly LeftOut[]): string =>
+    const setting = ({ name, value }: Setting): Setting => ({ name, value })
+    const reverted = [...refusedByServer, ...refusedByPlan.filter(({ kept }) => kept !== null).map(setting)]
+    const unset = refusedByPlan.filter(({ kept }) => kept === null).map(setting)
+    const names = (...reasons: readonly LeftOut[]): readonly string[] =>
       leftOut(...reasons)
         .map(({ name }) => name)
         .sort()
-        .join(', ')
     const [unknown, readOnly] = [names('unknown name', 'unconfirmed name', 'invalid value'), names('read-only')]
-    const sentences = [
-      values && `PostgreSQL refuses ${values}; the last good values stay in force`,
-      unset && `PostgreSQL refuses ${unset}; the agent leaves that out`,
-      unknown && `no effect, for PostgreSQL has no such parameter or value: ${unknown}`,
-      readOnly && `the agent leaves out what is read-only in PostgreSQL: ${readOnly}`,
-    ]
-    const text = sentences.filter(Boolean).join('; ')
-    const isLibrary = [...refusedByServer, ...refusedByPlan].some(({ name }) => name.endsWith('_preload_libraries'))
-    return text === '' ? null : { headline: text, reasons: isLibrary ? ['preload_library_refused'] : [] }
+    if ([reverted, unset, unknown, readOnly].every((list) => list.length === 0)) return null
+    const isLibrary = [...reverted, ...unset].some(({ name }) => name.endsWith('_preload_libraries'))
+    const reasons = isLibrary ? (['preload_library_refused'] as const) : []
+    return { case: 'left_out', reverted, unset, unknown, readOnly, reasons }
   }
 }
 
-/** The error text for a refused rule. Its line number counts only the configured rules, not the header that the agent writes before them. */
-function refusedRuleText(row: SqlRow): string {
+/** The line number counts only the configured rules, not the header that the agent writes before them. */
+function refusedRule(row: SqlRow): { readonly line: number; readonly error: string } {
   const line = Number(row['line_number']) - (HEADER.split('\n').length - 1)
-  return `line ${line}: ${inOneLine(nullableText(row, 'error') ?? '', 150)}`
+  return { line, error: inOneLine(nullableText(row, 'error') ?? '', 150) }
 }

@@ -28,5 +28,5 @@ test("default rules, an adopted server's rules and added comments in pg_hba.conf
   await writeFile(`${path}.replaced`, '')
   await edits.findEdit(path, null, true)
   await edits.saveEditBeforeWrite(path, own)
-  assert.equal(await edits.overwrittenEditsText(), null)
+  assert.deepEqual(await edits.overwrittenEdits(), [])
 })

@@ -52,12 +52,10 @@ export class AccessEdits {
     this.#overwrittenEdits.set(path, edit)
   }
 
-  /** The report of edited rules that were overwritten; `null`: there is none. The DBA acknowledges it by deleting the `.replaced` file. */
-  async overwrittenEditsText(): Promise<string | null> {
+  /** The `.replaced` files that keep edited rules which were overwritten. The DBA acknowledges one by deleting it. */
+  async overwrittenEdits(): Promise<readonly string[]> {
     for (const path of this.#overwrittenEdits.keys())
       if (!(await exists(`${path}.replaced`))) this.#overwrittenEdits.delete(path)
-    if (this.#overwrittenEdits.size === 0) return null
-    const kept = [...this.#overwrittenEdits.keys()].map((path) => `${basename(path)}.replaced`).join(' and ')
-    return `the configured access rules have replaced edited ones. Configure what you need of ${kept}, then delete it`
+    return [...this.#overwrittenEdits.keys()].map((path) => `${basename(path)}.replaced`)
   }
 }

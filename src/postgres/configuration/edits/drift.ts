@@ -5,7 +5,10 @@
  * SYSTEM overrides the agent's file (overrides.ts). So the file is written and reloaded again when another program has changed a setting on which HA
  * depends. synchronous_standby_names is also compared with the server in each cycle. Other edits stay, and are reported.
  */
+
 import { basename } from 'node:path'
+import { type Difference, differenceText } from '../../../cluster/problems/reported/configuration.ts'
+import type { Observed } from '../../../cluster/reports/member-problem.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, later } from '../../../cluster/time.ts'
 import { aborted, withBudget } from '../../../ports/clock.ts'
@@ -54,7 +57,7 @@ export class ConfigurationDrift {
     this.#checked = seen
     this.#isBusy = true
     const work = this.#check(seen, isRecoveryKept && seen.inRecovery)
-      .catch((error: unknown) => this.#report(`the configuration files cannot be repaired: ${stableErrorText(error)}`))
+      .catch((error: unknown) => this.#report({ case: 'unrepairable', error: stableErrorText(error) }))
       .finally(() => {
         this.#isBusy = false
       })
@@ -64,7 +67,7 @@ export class ConfigurationDrift {
   /**
    * The check has three stages:
    * 1. It finds the differences. An edit of a setting that HA depends on, a missing access file and a wrong `synchronous_standby_names` need a
-   * repair. Other edits are tolerated, and become `notes` in the report.
+   * repair. Other edits are tolerated, and only reported.
    * 2. It only reports, if the cluster is paused, nothing needs a repair, or the standby's upstream is not chosen yet.
    * 3. Otherwise it repairs, with a backoff.
    */
@@ -78,39 +81,37 @@ export class ConfigurationDrift {
       return [found, editedHaSettings(files.managed.textOf(main) ?? '', await readText(main), isSyncMode)] as const
     })
     const { edited, missing } = await this.#accessFiles()
-    const toleratedEdits = [
-      ...edited,
-      ...(mainFileState === 'changed' && editedForHa.length === 0 ? [basename(main)] : []),
-    ]
-    const notes = [
-      await files.accessEdits.overwrittenEditsText(),
-      toleratedEdits.length > 0 ? toleratedEditsText(toleratedEdits) : null,
-    ]
+    const tolerated = [...edited, ...(mainFileState === 'changed' && editedForHa.length === 0 ? [basename(main)] : [])]
+    const replaced = await files.accessEdits.overwrittenEdits()
+    const report = (unrepaired: Difference | null, isPaused = false): void =>
+      this.#report(
+        unrepaired || replaced.length + tolerated.length > 0
+          ? { case: 'edited', unrepaired, isPaused, replaced, tolerated }
+          : null,
+      )
     const harmedFiles = [
       ...(editedForHa.length > 0 ? [`${basename(main)} (${editedForHa.slice(0, 3).join(', ')})`] : []),
       ...missing,
     ]
-    const harmfulEdit = harmedFiles.length > 0 ? `another program has changed ${harmedFiles.join(' and ')}` : null
+    const harmfulEdit: Difference | null = harmedFiles.length > 0 ? { of: 'files', names: harmedFiles } : null
     const namesMismatch = this.#syncNamesMismatch(seen)
     const difference = harmfulEdit ?? namesMismatch
     // During a pause the agent may write nothing, so it only reports the difference.
-    if ((await files.writeScopeFor('repair')) === 'nothing') {
-      const unrepaired = difference ?? (isRecoveryKept ? "the standby's recovery settings are not the agent's" : null)
-      return this.#report(unrepaired && `${unrepaired}. It is repaired when the pause ends`, ...notes)
-    }
+    if ((await files.writeScopeFor('repair')) === 'nothing')
+      return report(difference ?? (isRecoveryKept ? { of: 'recovery' } : null), true)
     const isIntact = harmfulEdit === null && mainFileState !== 'unknown' && mainFileState !== 'touched'
     // Until the agent has chosen a standby's upstream, writing postgresql.conf would remove the present one.
     const lacksUpstream = seen.inRecovery && (files.state.recovery === null || files.state.hasInheritedFile)
     if (lacksUpstream || (isIntact && namesMismatch === null)) {
       this.#attempt = null
-      return this.#report(...notes)
+      return report(null)
     }
     const stamps = (): Promise<string> => fileFingerprint(main)
     // The backoff of the last attempt counts only while no program has changed the file since.
     const last = this.#attempt?.stamps === (await stamps()) ? this.#attempt : null
-    if (last && isIntact) this.#report(`${namesMismatch}, and a reload has not changed that`, ...notes)
+    if (last && isIntact) report(namesMismatch)
     if (last && clock.now() < last.againAt) return
-    if (difference !== null) log.warning(`Restoring the configuration: ${difference}`)
+    if (difference !== null) log.warning(`Restoring the configuration: ${differenceText(difference)}`)
     try {
       await this.#repair(difference !== null || mainFileState === 'touched')
     } finally {
@@ -138,7 +139,7 @@ export class ConfigurationDrift {
    * Describes how a primary's `synchronous_standby_names` differs from the agent's value in synchronous mode. It is `null` if they agree, or a reload
    * may still be taking effect. An empty value is also recorded (`syncOverride`), because commits have then waited for no standby.
    */
-  #syncNamesMismatch(seen: Observation): string | null {
+  #syncNamesMismatch(seen: Observation): Difference | null {
     const { clock, files, server, settings } = this.#parts
     const wanted = valueOf(files.inForce.parameters, SYNC_NAMES) ?? ''
     const live = seen.synchronousStandbyNames ?? wanted
@@ -146,7 +147,7 @@ export class ConfigurationDrift {
     const isReloading = server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_MS
     if (isReloading && !this.#attempt) return null
     if (live === '' && !isReloading) files.state.syncOverride = live
-    return `PostgreSQL runs with ${SYNC_NAMES} = '${live}' instead of '${wanted}'`
+    return { of: 'standbys', live, wanted }
   }
 
   /** Rewrites postgresql.conf and the missing access files. It reloads the server if `needsReload` is set or the access rules have changed. */
@@ -167,14 +168,9 @@ export class ConfigurationDrift {
     }
   }
 
-  #report(...findings: readonly (string | null)[]): void {
-    const text = findings.filter((one) => one !== null).join('. Also, ') || null
-    if (this.#parts.problems.report('configuration_differs', text) && text !== null) this.#parts.log.error(text)
+  #report(problem: Observed<'configuration_differs'> | null): void {
+    this.#parts.problems.report('configuration_differs', problem, (text) => this.#parts.log.error(text))
   }
-}
-
-function toleratedEditsText(names: readonly string[]): string {
-  return `another program has changed ${names.join(' and ')}. The edit lasts until the agent next writes that file. Put it into the configuration, or undo it with matriarchctl reload`
 }
 
 /** The error text without the random name of a temporary file, which would make each failed attempt look like a new problem. */
