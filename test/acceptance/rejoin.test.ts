@@ -221,7 +221,7 @@ told(
     assert.equal(await cluster.healthy(LIMIT_MS), next)
     const log = old.logSince(from)
     assert.match(log, new RegExp(`ERROR: pg_rewind failed although its source ${next.name} is a working primary`))
-    assert.match(log, /remove_data_directory_on_rewind_failure is set, so these data make way for a new copy/)
+    assert.match(log, /remove_data_directory_on_rewind_failure is set, so this member is reinitialized/)
     assert.match(log, /replica has been created using basebackup/)
     await assertOneHistory(next)
     delete (old.config['postgresql'] as ConfigDocument)['remove_data_directory_on_rewind_failure']

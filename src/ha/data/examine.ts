@@ -166,10 +166,10 @@ export async function compareWithLeader(
   })
   // The WAL that will be discarded is named first, and then the reason for a new copy.
   if (loss) log.warning(lossText(loss, name))
-  if (misleads) log.warning(`${MISLED_REWIND}: a new copy is needed`)
+  if (misleads) log.warning(`${MISLED_REWIND}: this member has to be reinitialized`)
   if (numberUsedTwice)
     log.warning(
-      `Timeline ${local.timeline} here and timeline ${local.timeline} of ${name} are two histories of one number: pg_rewind cannot help, a new copy is needed`,
+      `Timeline ${local.timeline} here and timeline ${local.timeline} of ${name} are two histories of one number: pg_rewind cannot help, this member has to be reinitialized`,
     )
 }
 

@@ -143,7 +143,7 @@ function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfR
   // on A. A new copy is made instead, because an operator who allows pg_rewind has accepted the loss of what B never had.
   if ((f.recovery.removeOnDivergedTimelines || rewindObstacle === null) && !f.settings.standbyCluster)
     return need('copy', 'pg_rewind cannot repair the diverged data')
-  return need('report', rewindObstacle ?? 'a standby cluster makes no new copy by itself')
+  return need('report', rewindObstacle ?? 'a standby cluster reinitializes no member by itself')
 }
 
 function nextRewindStep({ isRunning, source, done }: RecoveryFacts): RepairNeed {

@@ -307,7 +307,7 @@ test('an agent that exits does not release the leader key if its server cannot b
   assert.ok(!s.did('release'))
   assert.ok(
     s.said(
-      'ERROR PostgreSQL did not stop and may still take writes, so no leader key is released. Fencing stays armed.',
+      'ERROR PostgreSQL did not stop and may still take writes, so no leader key is released. Fencing stays active.',
     ),
   )
 })

@@ -162,7 +162,7 @@ async function stopServer(ha: ShutdownScope, wasLeader: boolean, signal: AbortSi
   journalAction(ha, 'stop PostgreSQL for shutdown', { outcome: stopped, releasedEarly: released })
   if (stopped !== 'stopped') {
     log.error(
-      `PostgreSQL did not stop and may still take writes, so no leader key is released.${fence.isRunning ? ' Fencing stays armed.' : ''}`,
+      `PostgreSQL did not stop and may still take writes, so no leader key is released.${fence.isRunning ? ' Fencing stays active.' : ''}`,
     )
     return failsafeRelease
   }

@@ -289,7 +289,9 @@ export class Epoch {
     else if (outcome.kind === 'refused') this.#finish(guard.hasExpired() ? 'lost' : 'disarmed')
     else if (!this.#hasLoggedFailure) {
       this.#hasLoggedFailure = true
-      log.warning(`Fast failover cannot disarm, PostgreSQL is suspended when its peer lease ends: ${outcome.reason}`)
+      log.warning(
+        `Fast failover cannot be deactivated, PostgreSQL is suspended when its peer lease ends: ${outcome.reason}`,
+      )
     }
   }
 

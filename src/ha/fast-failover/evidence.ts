@@ -98,7 +98,7 @@ export class TimeoutEvidence {
     if (isChanging && armedMs < TRIAL_MS)
       return `the silences between heartbeats are being measured, for ${TRIAL_MS / 1000} s`
     if (isChanging && epoch.silentFor(intervalMs + roundTripMs).length > 0)
-      return `the round trip to a voter exceeds the ${roundTripMs} ms that fast_failover_timeout ${timeoutMs / 1000} allows`
+      return `the round trip to a replica exceeds the ${roundTripMs} ms that fast_failover_timeout ${timeoutMs / 1000} allows`
     return typeof guard === 'string' ? `the lease guard cannot be timed: ${guard}` : null
   }
 }

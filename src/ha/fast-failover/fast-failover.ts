@@ -19,7 +19,7 @@ import { PrimarySide } from './primary-side.ts'
 import { ReplicaSide } from './replica-side.ts'
 import { StandbyWatch } from './standby-watch.ts'
 
-const NOT_DISARMED = { kind: 'unknown', reason: 'fast failover could not be disarmed in time' } as const
+const NOT_DISARMED = { kind: 'unknown', reason: 'fast failover could not be deactivated in time' } as const
 const REVOKED = { kind: 'refused', reason: 'the peer lease expired and the leader key is lost' } as const
 
 export class FastFailover implements FastFailoverHooks {
@@ -149,7 +149,7 @@ export class FastFailover implements FastFailoverHooks {
   async end(): Promise<void> {
     await this.#replica.leave()
     if (!(await this.#primary.end(this.#deadline()))) {
-      this.#c.log.error('Fast failover could not be disarmed: killing PostgreSQL, which would stay suspended')
+      this.#c.log.error('Fast failover could not be deactivated: killing PostgreSQL, which would stay suspended')
       await this.#c.guard.kill()
     }
     this.#closing.abort()

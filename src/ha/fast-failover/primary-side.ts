@@ -203,7 +203,7 @@ export class PrimarySide {
     if (!voter) return { kind: 'granted', ticket }
     this.#endsBecause ??= `the agent of ${voter.name} is stopping`
     this.#tick.wake()
-    return { kind: 'refused', reason: 'the primary has not disarmed yet' }
+    return { kind: 'refused', reason: 'fast failover is still active on the primary' }
   }
 
   end(deadline: Instant): Promise<boolean> {
@@ -329,7 +329,7 @@ export class PrimarySide {
     const voters = votersAmong(enrolled)
     this.#updateLostVoters(voters)
     if (this.#isStillStarved()) return STARVED
-    if (voters.length === 0) return `no replica is a voter${refusals.length > 0 ? ` (${refusals.join('; ')})` : ''}`
+    if (voters.length === 0) return `no replica takes part${refusals.length > 0 ? ` (${refusals.join('; ')})` : ''}`
     // The leader key is rewritten first. Some DCSs let the voters delete it by its version only after such a rewrite. It also shows that a later
     // disarm, which may need a rewrite, is possible.
     const lock = await withDcsBudget(c, (budget) => c.lock.rewriteLock(c.lock.ownLockVersion(), budget))

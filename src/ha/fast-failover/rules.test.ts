@@ -142,7 +142,7 @@ test('a voter that answers slowly prevents the change from the default timeout t
   evidence.guard = 1
   const doubt = (announcedTimeoutMs: number, silentMs: number): string | null =>
     evidence.obstacle(500, { announcedTimeoutMs, silentFor: (ms) => (silentMs >= ms ? ['b'] : []) }, 5000, at(5000))
-  assert.match(doubt(1500, 200) ?? '', /the round trip to a voter exceeds the 83 ms/)
+  assert.match(doubt(1500, 200) ?? '', /the round trip to a replica exceeds the 83 ms/)
   assert.deepEqual([doubt(1500, 100), doubt(500, 200)], [null, null])
 })
 

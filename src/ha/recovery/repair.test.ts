@@ -154,7 +154,7 @@ for (const failover of [950, 2000]) {
   test(`after a PITR of the remote primary to before a failover at LSN ${failover}, a member of a standby cluster that missed both is neither rewound nor copied`, async () => {
     const s = missedFailover(divergedStandby().member('b', { role: 'standby_leader', timeline: 3 }), failover)
     assert.notEqual((await s.cycle()).rule, 'reinitialize-diverged')
-    assert.equal(s.ha.memory.divergence.obstacle, 'a standby cluster makes no new copy by itself')
+    assert.equal(s.ha.memory.divergence.obstacle, 'a standby cluster reinitializes no member by itself')
     assert.ok(!s.did('rewind'))
   })
 }
@@ -395,7 +395,7 @@ test('a member with half-rewound data that cannot be moved aside announces no WA
 
 test('the report of a failed start ends when the rewind begins', async () => {
   const s = diverged()
-  s.problems.report('cannot_start', 'PostgreSQL ends while it starts')
+  s.problems.report('cannot_start', { case: 'no_fatal_line', isOnKubernetes: false })
   await s.cycle()
   assert.ok(s.did('rewind'))
   assert.deepEqual(s.problems.list, [])

@@ -93,7 +93,7 @@ export async function replaceSuspectData(
   const own = await c.dataDirectory.systemIdentifier(c.signal)
   // The source must answer as a primary of the same database system. One that does not tell its identifier counts as the same.
   if (leader.kind !== 'primary' || (leader.systemIdentifier ?? own) !== own) return null
-  log.warning(`${because}. This member gets a new copy, and its old data are kept`)
+  log.warning(`${because}. This member is reinitialized, and its old data are kept`)
   const action = longAction('reinitialize')
   return beginOrBusy(c, action, result('action-in-progress', action.text), async (signal) => {
     const outcome = await replaceData(c, source, signal, { keepsOldData: true })
@@ -103,7 +103,7 @@ export async function replaceSuspectData(
     } else if (outcome.kind === 'copied' && (await c.recovery.suspectFile(signal)) !== null)
       // Even the new copy has a file that looks left over from a crash, so a replica method has delivered a cold backup. Repeating that would
       // fill the disk with kept data.
-      recordFailedRepair(memory, 'the new copy has a suspect file too', later(clock.now(), DAY_MS))
+      recordFailedRepair(memory, 'the reinitialized data have a suspect file too', later(clock.now(), DAY_MS))
     return outcome.kind === 'copied'
   })
 }
@@ -124,7 +124,7 @@ export async function discardData(
   await saveDivergedWal(c, source, permittedBy, signal)
   const obstacle = fate.kind === 'overwritten' ? await obstacleToCopy(c, source, { destroysData: true }, signal) : null
   if (obstacle !== null) return refuse(obstacle)
-  c.log.warning(`${permittedBy} is set, so these data make way for a new copy`)
+  c.log.warning(`${permittedBy} is set, so this member is reinitialized`)
   journalDiscardedWal(c, permittedBy)
   await (fate.kind === 'overwritten' ? c.dataDirectory.remove() : c.copies.setOldDataAside(fate.kind, source, signal))
   forgetDivergence(c.memory)

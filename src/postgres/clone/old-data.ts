@@ -142,7 +142,7 @@ export async function deleteReplacedData(
     const oldSystem = await peekSystemIdentifier(path)
     if (oldSystem !== null && oldSystem !== wanted && oldSystem !== former) {
       log.warning(
-        `The old data in ${path} have another system identifier than the new copy: they stay until you delete them`,
+        `The old data in ${path} have another system identifier than the reinitialized member: they stay until you delete them`,
       )
       continue
     }

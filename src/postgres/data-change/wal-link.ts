@@ -34,7 +34,7 @@ export async function recordWalLinkTarget(dataDir: string, log: Log): Promise<vo
     .then(() => syncDirectory(dirname(dataDir)))
     .catch((error: unknown) =>
       log.warning(
-        `pg_wal is a link to ${target}. A new copy keeps it only with waldir in postgresql.basebackup: ${errorText(error)}`,
+        `pg_wal is a link to ${target}. Reinitializing keeps it only with waldir in postgresql.basebackup: ${errorText(error)}`,
       ),
     )
 }
@@ -44,6 +44,6 @@ export async function clearWalLinkRecord(dataDir: string, log: Log): Promise<voi
   const target = await recordedWalLinkTarget(dataDir)
   if (target === null) return
   if ((await linkTarget(dataDir)) === null)
-    log.warning(`pg_wal was a link to ${target}, but the new copy has its WAL in the data directory`)
+    log.warning(`pg_wal was a link to ${target}, but the reinitialized member has its WAL in the data directory`)
   await rm(recordPath(dataDir), { force: true })
 }

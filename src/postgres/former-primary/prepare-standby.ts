@@ -56,7 +56,7 @@ export async function prepareStandby(
   signal.throwIfAborted()
   if (launch.hasUpstream && suspects.length > 0)
     throw new Error(
-      `${suspects[0]} may be left over from a crash, and would corrupt a table that gets its number. This member needs a new copy: see docs/data-safety.md`,
+      `${suspects[0]} may be left over from a crash, and would corrupt a table that gets its number. This member has to be reinitialized: see docs/data-safety.md`,
     )
   // The marker is written before the replay, which changes the control file, so that an interrupted replay is repeated.
   if (point === 'early') await writeMarker(path, { point, suspects })
