@@ -6,7 +6,8 @@ import { fakeAgent, HEALTHY_KEYS, statusOf, viewOf } from '../testing/fake-agent
 import { shownReport } from './shown.ts'
 
 const ANONYMOUS = { mayWrite: async () => false }
-const problems = PROBLEM_CODES.map((code) => ({ code, text: `curl -u user:s3cret for ${code}` }))
+const secrets = { facts: { case: 'fatal', error: 's3cret' }, subjects: ['s3cret'] }
+const problems = PROBLEM_CODES.map((code) => ({ code, text: `curl -u user:s3cret for ${code}`, ...secrets }))
 const tags = { nofailover: true, zone: 'east' }
 const pending = {
   'app.key': { old_value: 's3cret', new_value: 's3cret' },
