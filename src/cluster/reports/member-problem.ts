@@ -58,7 +58,7 @@ export function reportedWording({ code, text, facts }: Pick<MemberProblem, 'code
 }
 
 export function problemWording<Code extends ProblemCode>(code: Code, observed: Observed<Code>): Wording {
-  return wordingOf(reportedKind(code).say(observed as JsonObject))
+  return wordingOf(reportedKind(code).say(observed))
 }
 
 /** The text for the log, which is not cut. */
