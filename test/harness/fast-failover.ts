@@ -16,6 +16,8 @@ export async function armedPrimary(cluster: Cluster, limitMs: number): Promise<M
         .logSince()
         .match(/Fast failover is .*/g)
         ?.at(-1)
+        // Release 5.6 says "armed".
+        ?.replace('is armed', 'is active')
         ?.replace(/ and the witness at .*| \(fast_failover_agent_grace .*/, '') === armed,
   )
   return primary

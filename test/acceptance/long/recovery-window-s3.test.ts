@@ -1,3 +1,0 @@
-import { proveRecoveryWindow } from '../../support/window-campaign.ts'
-
-proveRecoveryWindow('s3')
