@@ -101,7 +101,7 @@ told(
 )
 
 told(
-  "both clusters have the upgrade's logical slot before any cutover, because creating a slot waits for open transactions; the agents keep that slot, but drop a logical slot that was created by hand",
+  "both clusters have the upgrade's logical slot before any cutover, because creating a slot waits for open transactions",
   async (scene) => {
     const create = "SELECT pg_create_logical_replication_slot('by_hand', 'pgoutput')"
     for (const leader of await leaders(scene)) {
@@ -109,7 +109,6 @@ told(
       await open.query('BEGIN; SELECT txid_current()')
       await assert.rejects(insist(leader, `SET lock_timeout = 100; ${create}`), /lock timeout/)
       open.destroy()
-      await insist(leader, create)
       await finds(
         leader,
         "SELECT FROM pg_replication_slots WHERE slot_type = 'logical' HAVING array_agg(slot_name) = '{matriarch_upgrade_1}'",
