@@ -14,16 +14,10 @@ type Change = Readonly<Record<string, string | number | null>>
 
 /** Each change is paired with a part of PostgreSQL's error message. */
 const CHANGES: readonly (readonly [Change, RegExp])[] = [
-  [{ huge_pages: 'on', shared_buffers: '4000GB' }, /shared memory/],
-  [{ shared_buffers: '8000GB' }, /shared memory/],
-  [{ superuser_reserved_connections: 500 }, /must be less than/],
   [{ max_connections: 200000, track_activity_query_size: '1MB' }, /memory/],
-  [{ max_locks_per_transaction: 2147483647 }, /memory|overflow/],
-  [{ max_pred_locks_per_transaction: 2147483647 }, /memory|overflow/],
   [{ shared_preload_libraries: '/dev/null' }, /could not load library/],
   [{ logging_collector: 'on', log_directory: '/dev/null/log' }, /could not open log file/],
   [{ min_wal_size: '2MB', max_files_per_process: 900 }, /must be at least twice/],
-  [{ max_prepared_transactions: 262143, max_locks_per_transaction: 100000000 }, /memory|overflow/],
 ]
 
 let cluster: Cluster

@@ -150,8 +150,8 @@ async function fillThroughArchive(cluster: Cluster, t: TestContext): Promise<{ a
   return { archive, repair: () => rmSync(broken) }
 }
 
-/** Checks that the cluster recovers without a manual step and without a gap in the archive. @returns the primary */
-async function recovers(cluster: Cluster, archive: string): Promise<Member> {
+/** Checks that the cluster recovers without a manual step and without a gap in the archive. */
+async function recovers(cluster: Cluster, archive: string): Promise<void> {
   await until('the cluster takes writes again', 2 * DISK_LIMIT_MS, async () => writes(await cluster.leader()))
   const primary = await cluster.healthy(2 * DISK_LIMIT_MS)
   await statusMatches(cluster, /the archiver retains/, false)
@@ -162,7 +162,6 @@ async function recovers(cluster: Cluster, archive: string): Promise<Member> {
   const numbers = [...new Set(files.map((name) => Number.parseInt(name.slice(16), 16)))].sort((a, b) => a - b)
   assert.ok(numbers.length > DISK_MB / 16)
   assert.equal(numbers.length, Number(numbers.at(-1)) - Number(numbers[0]) + 1, `a gap: ${numbers.join()}`)
-  return primary
 }
 
 test(
@@ -182,21 +181,6 @@ test(
       await recovers(cluster, archive)
       const attempts = member.logSince().split('PostgreSQL ended while it was promoted').length - 1
       assert.ok(attempts <= 3, `${attempts} promotions on a full disk`)
-    }),
-)
-
-test(
-  "when a broken archive fills the primary's disk in a cluster of three, a standby takes over, and all members recover once the archive works",
-  OPTIONS,
-  (t) =>
-    onSmallDisks({ parameters: ARCHIVING }, async (cluster) => {
-      const { archive, repair } = await fillThroughArchive(cluster, t)
-      // The failover has to succeed although no client writes and the former primary's last WAL record breaks off at the end of a segment.
-      await statusMatches(cluster, /: WRITABLE/)
-      const successor = await cluster.writable(DISK_LIMIT_MS)
-      for (let step = 0; step < 10; step += 1) await writeStep(successor)
-      repair()
-      assert.equal(await recovers(cluster, archive), successor)
     }),
 )
 

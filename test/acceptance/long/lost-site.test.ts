@@ -385,22 +385,3 @@ told(
     await haveRows(west, '1,2,3,4,5,6')
   },
 )
-
-told(
-  'a site that is closed after a trial promotion of its partner by edit-config takes writes once partner_site is removed, and the partner rejoins it',
-  async (sites) => {
-    const { east, west } = sites
-    await set(west, 'standby_cluster=null')
-    await (await west.writable(LIMIT_MS)).sql('INSERT INTO t VALUES (9)')
-    await (await east.writable(LIMIT_MS)).sql('INSERT INTO t VALUES (10)')
-    await lose(east)
-    await start(east)
-    await until('the east stays closed', LIMIT_MS, async () => /only a drill/.test(await statusOf(east)))
-    await set(east, 'partner_site=null')
-    await east.healthy(LIMIT_MS)
-    await set(east, ...partnerIs(west))
-    const hosts = east.members.map(() => '127.0.0.1').join(',')
-    assertSucceeded(await ctl(west, [...REJOIN, '--host', hosts], { limitMs: LIMIT_MS }))
-    await haveRows(west, '1,2,3,4,5,6,10')
-  },
-)

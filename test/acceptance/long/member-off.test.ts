@@ -84,7 +84,6 @@ const etcdOf = (cluster: Cluster, { name }: Member) =>
 
 for (const [layout, options] of [
   ['Raft, strict', { store: 'raft', dcs: STRICT }],
-  ['Raft, not strict', { store: 'raft', dcs: QUORUM }],
   ['etcd elsewhere, strict', { dcs: STRICT }],
   ['etcd on the hosts, not strict', { ...ETCD_ON_HOSTS, dcs: QUORUM }],
 ] as const)

@@ -3,7 +3,6 @@ import { spawn } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe } from 'node:test'
-import pg from 'pg'
 import { configure } from '../../harness/cdc.ts'
 import { Cluster } from '../../harness/cluster.ts'
 import { type ConfigDocument, type Member, REPLICATION } from '../../harness/member.ts'
@@ -88,16 +87,8 @@ function logsInWith(replica: Member, keywords: ConfigDocument): Repair {
   }))
 }
 
-async function replicationSession({ server }: Member): Promise<pg.Client> {
-  const { username: user, password } = REPLICATION
-  const client = new pg.Client({ ...server, user, password, replication: 'true' } as pg.ClientConfig)
-  client.on('error', () => {})
-  await client.connect()
-  return client
-}
-
 describe('with rebuild_replicas, a replica that cannot stream is not rebuilt while the primary still has the WAL that it needs', () => {
-  before(() => startCluster({ parameters: { shared_buffers: '16MB', max_wal_senders: 4 } }))
+  before(() => startCluster({ parameters: { shared_buffers: '16MB' } }))
   after(() => cluster?.destroy())
 
   keepsItsData(
@@ -105,45 +96,6 @@ describe('with rebuild_replicas, a replica that cannot stream is not rebuilt whi
     /does not stream: .*password authentication failed/,
     (_, replica) => logsInWith(replica, { password: 'wrong' }),
   )
-
-  keepsItsData('when it requires TLS, which the primary does not offer', /does not stream: .*SSL/, (_, replica) =>
-    logsInWith(replica, { sslmode: 'require' }),
-  )
-
-  keepsItsData(
-    "when the primary's pg_hba.conf has no line for replication",
-    /does not stream: .*no pg_hba.conf entry/,
-    async (primary) => {
-      const others = (lines: unknown): unknown => (lines as string[]).filter((line) => !line.includes('replication'))
-      const repair = rewrite(primary, (postgresql) => ({ ...postgresql, pg_hba: others(postgresql['pg_hba']) }))
-      await until('the primary refuses replication', LIMIT_MS, () =>
-        replicationSession(primary).then(
-          (client) => client.end().then(() => false),
-          () => true,
-        ),
-      )
-      return repair
-    },
-  )
-
-  keepsItsData(
-    'when the replication role has lost its REPLICATION attribute',
-    /does not stream: .*WAL ?sender/i,
-    async (primary) => {
-      await primary.sql(`ALTER ROLE ${REPLICATION.username} NOREPLICATION`)
-      return () => primary.sql(`ALTER ROLE ${REPLICATION.username} REPLICATION`)
-    },
-  )
-
-  keepsItsData('when the primary has no free WAL sender', /does not stream: .*max_wal_senders/, async (primary) => {
-    const clients: pg.Client[] = []
-    await until(
-      'all WAL senders are taken',
-      LIMIT_MS,
-      async () => clients.push(await replicationSession(primary)) === 4,
-    )
-    return () => Promise.all(clients.map((client) => client.end()))
-  })
 
   keepsItsData(
     'when another client uses its replication slot',

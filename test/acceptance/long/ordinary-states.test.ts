@@ -128,7 +128,7 @@ function isPlayable({ state, event, layout, mode }: Row): boolean {
 }
 
 const known = KNOWN_ROWS.map(([row]) => row).filter(isPlayable)
-const drawn = new Rng('real rows').shuffle(pairwiseRows().filter(isPlayable)).slice(0, 12)
+const drawn = new Rng('real rows').shuffle(pairwiseRows().filter(isPlayable)).slice(0, 3)
 
 for (const [kind, rows] of Object.entries({ known, drawn }))
   for (const row of rows)

@@ -1,3 +1,3 @@
 import { proveRecoveryWindow } from '../../support/window-campaign.ts'
 
-proveRecoveryWindow('directory')
+proveRecoveryWindow('s3')

@@ -258,7 +258,10 @@ const OBSTACLES: Readonly<Record<string, Obstacle>> = {
   processes: { named: /to n2 fail.*could not fork.* \/ .*TasksMax/ },
 }
 
-for (const [name, need] of Object.entries(NEEDS))
+// full-temporary-directory.test.ts and broken-archive.test.ts have failovers without these two.
+const { temporary_space: _space, archive: _archive, ...OTHER_NEEDS } = NEEDS
+
+for (const [name, need] of Object.entries(OTHER_NEEDS))
   test(`without ${name} on the successor, ${name in OBSTACLES ? 'status names the obstacle, and after its advice ' : ''}a failover works`, async (t) => {
     const configure = (member: Member): void => {
       if (member.name === 'n2') member.config['tags'] = { failover_priority: 2 }
