@@ -24,10 +24,8 @@ interface Move {
   readonly third: Member
 }
 
-/** The ways to request a switchover: the two command line tools, which print the same and ask the leader, and the REST API of each member. */
+/** Any member takes the request. The command line tools ask the leader, and migration.test.ts runs them. */
 const WAYS: Readonly<Record<string, (move: Move) => Promise<string>>> = {
-  matriarchctl: async (move) => (await ctl(both.cluster, words(move))).stdout,
-  patronictl: async (move) => (await both.patroni.ctl(words(move))).stdout,
   "the leader's REST API": (move) => post(move.from, move),
   "the candidate's REST API": (move) => post(move.to, move),
   "a third member's REST API": (move) => post(move.third, move),

@@ -35,23 +35,21 @@ async function synchronous(state: 'sync' | 'quorum', only?: Member): Promise<voi
 }
 
 const MODES = [
-  { title: 'quorum', mode: 'quorum', count: 1, strict: false },
-  { title: 'two synchronous standbys', mode: true, count: 2, strict: false },
-  { title: 'two synchronous standbys, strict', mode: true, count: 2, strict: true },
+  { title: 'quorum', mode: 'quorum', count: 1 },
+  { title: 'two synchronous standbys', mode: true, count: 2 },
 ] as const
 
-for (const { title, mode, count, strict } of MODES) {
+for (const { title, mode, count } of MODES) {
   const state = mode === 'quorum' ? 'quorum' : 'sync'
   for (const kind of BOTH_KINDS) {
     told(
-      `${title}, led by ${kind}: no row is lost when the leader's host is killed${strict ? '' : ', in a switchover, or when its agent stops'}`,
+      `${title}, led by ${kind}: no row is lost when the leader's host is killed, in a switchover, or when its agent stops`,
       async () => {
-        await both.configure({ synchronous_mode: mode, synchronous_node_count: count, synchronous_mode_strict: strict })
+        await both.configure({ synchronous_mode: mode, synchronous_node_count: count })
         const { leader } = await both.ledBy(kind)
         await synchronous(state)
         const next = await both.losesLead(leader, () => leader.killHost())
         await synchronous(state)
-        if (strict) return
         await both.losesLead(next, () => both.switchTo(leader))
         await synchronous(state)
         await both.losesLead(leader, () => leader.stop(HEAL_MS))
@@ -65,7 +63,7 @@ for (const kind of BOTH_KINDS) {
   told(
     `a leader that ${kind} runs does not use a member with the tag nosync as a synchronous standby, although that member runs the other agent`,
     async () => {
-      await both.configure({ synchronous_mode: true, synchronous_node_count: 2, synchronous_mode_strict: false })
+      await both.configure({ synchronous_mode: true, synchronous_node_count: 2 })
       const { other, third } = await both.ledBy(kind)
       await synchronous('sync')
       await both.tag(other, { nosync: true })

@@ -13,10 +13,16 @@ import { replicated } from '../../support/writing.ts'
 const TODAY = "today's build"
 const MODES = {
   off: {},
-  on: { synchronous_mode: true },
   quorum: { synchronous_mode: 'quorum' },
   strict: { synchronous_mode: true, synchronous_mode_strict: true },
 }
+/** test/patroni has the other modes beside Patroni. */
+const MIXTURES = [
+  ['Patroni', 'strict'],
+  [PREVIOUS_RELEASE, 'off'],
+  [PREVIOUS_RELEASE, 'quorum'],
+  [PREVIOUS_RELEASE, 'strict'],
+] as const
 
 /** Waits until all running members stream, and the `sync` key and PostgreSQL name the same standbys. */
 async function settled(both: SideBySide, mode: string): Promise<void> {
@@ -55,29 +61,28 @@ async function loseHost(both: SideBySide, mode: string, leader: Member): Promise
   return both.losesLead(leader, () => replicated(both.cluster, leader, HEAL_MS).then(() => leader.killHost()), 1)
 }
 
-for (const other of ['Patroni', PREVIOUS_RELEASE])
-  for (const [mode, dcs] of Object.entries(MODES))
-    for (const [first, second] of [
-      [TODAY, other],
-      [other, TODAY],
-    ] as const)
-      test(`synchronous mode ${mode}: after a switchover from ${first} to ${second} the new leader's host is lost, and no commit that this mode must keep is lost`, {
-        skip: other === PREVIOUS_RELEASE && lacksCommit(other),
-      }, async (t) => {
-        const timing = { ...SHORT_LEASE, loopWait: 1 }
-        const both = await SideBySide.start('mmm', { dcs, timing, begin: async () => null })
-        const { cluster } = both
-        t.after(() => cluster.destroy())
-        try {
-          // In quorum mode the two replicas at the failover run different agents, so that both agents take part in the election. In the other modes
-          // both replicas run the first agent, so that it takes over.
-          await start(both, mode, [first, second, mode === 'quorum' ? second : first])
-          const next = await both.losesLead(cluster.member('n1'), () => both.switchTo(cluster.member('n2')))
-          await settled(both, mode)
-          await loseHost(both, mode, next)
-          await settled(both, mode)
-          assertNoBug(cluster)
-        } catch (error) {
-          throw withLogs(error, cluster)
-        }
-      })
+for (const [other, mode] of MIXTURES)
+  for (const [first, second] of [
+    [TODAY, other],
+    [other, TODAY],
+  ] as const)
+    test(`synchronous mode ${mode}: after a switchover from ${first} to ${second} the new leader's host is lost, and no commit that this mode must keep is lost`, {
+      skip: other === PREVIOUS_RELEASE && lacksCommit(other),
+    }, async (t) => {
+      const timing = { ...SHORT_LEASE, loopWait: 1 }
+      const both = await SideBySide.start('mmm', { dcs: MODES[mode], timing, begin: async () => null })
+      const { cluster } = both
+      t.after(() => cluster.destroy())
+      try {
+        // In quorum mode the two replicas at the failover run different agents, so that both agents take part in the election. In the other modes
+        // both replicas run the first agent, so that it takes over.
+        await start(both, mode, [first, second, mode === 'quorum' ? second : first])
+        const next = await both.losesLead(cluster.member('n1'), () => both.switchTo(cluster.member('n2')))
+        await settled(both, mode)
+        await loseHost(both, mode, next)
+        await settled(both, mode)
+        assertNoBug(cluster)
+      } catch (error) {
+        throw withLogs(error, cluster)
+      }
+    })

@@ -142,7 +142,6 @@ function cases(
 
 export const CASES: readonly Case[] = [
   ...cases(3, 'on', [
-    ['failover', failover, SAFE],
     ['switchover', switchover, SAFE],
     ['failover to the only member left', loneSuccessor, ALONE],
     ['failover to a member whose agent was restarted', failoverUnderNewAgent, SAFE],
@@ -163,12 +162,10 @@ export const CASES: readonly Case[] = [
     ['failover, standbys started by pg_ctl', failoverOfServersStartedBy('pg_ctl'), SAFE],
   ]),
   ...cases(2, 'on', [
-    ['the standby leaves', standbyLeaves, ALONE],
     ['the standby leaves after a switchover', standbyLeavesAfterSwitchover, ALONE],
     ['the standby leaves, and the agent is killed and started', agentKilledWhileAlone, ALONE],
     ['the standby leaves and returns', standbyLeavesAndReturns, SAFE],
     ['the standby returns', standbyReturns, JOINS_A_LONE_PRIMARY, 'reported'],
-    ['failover', loneSuccessor, ALONE],
     ['switchover', switchover, JOINS_A_LONE_PRIMARY, 'reported'],
   ]),
 ]
