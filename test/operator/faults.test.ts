@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { controllersBinary, NAMESPACE } from '../harness/kubernetes.ts'
-import { Clients } from '../harness/operator/clients.ts'
+import { controllersBinary } from '../harness/kubernetes.ts'
 import { ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
 import { kubectl, type OperatorLab, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import { whyNoPods } from '../harness/pods/permission.ts'
@@ -36,9 +35,6 @@ async function create(name: string, spec: object, parameters: object = {}): Prom
   return new ManagedCluster(place.lab, name)
 }
 
-const uids = async (cluster: ManagedCluster): Promise<readonly string[]> =>
-  (await cluster.pods()).map(({ metadata }) => metadata.uid)
-
 function eventually(what: string, holds: () => Promise<boolean>): Promise<unknown> {
   return until(what, SETTLE_MS, () => sleep(500).then(holds))
 }
@@ -59,39 +55,6 @@ function scenario(title: string, work: () => Promise<void>): void {
     await kubectl(place.lab.api, ['delete', 'pg', '--all'])
   })
 }
-
-scenario('the system passwords change under load, and no connected client sees an error', async () => {
-  const shop = await create('shop', {
-    numberOfInstances: 2,
-    users: { app: [] },
-    databases: { shop: 'app' },
-    connectionPooler: { numberOfInstances: 1 },
-  })
-  await shop.settled()
-  const edit = (user: string): Promise<unknown> =>
-    place.lab.api.call('PATCH', `${NAMESPACE}/secrets/${user}.shop.credentials.postgresql.acid.zalan.do`, {
-      stringData: { password: `new-${user}` },
-    })
-  const clients = (service: string, user: string): Clients =>
-    new Clients(place, shop, { service, user, database: 'shop' })
-  await clients('shop', 'app').prepare()
-  const [old, poolers] = [await uids(shop), await shop.addresses('shop-pooler')]
-  const { errors, transactions } = await clients('shop-pooler', 'app').during(async () => {
-    await Promise.all(['postgres', 'standby'].map(edit))
-    await eventually('the members are replaced', async () => !(await uids(shop)).some((uid) => old.includes(uid)))
-    await shop.settled()
-    await edit('pooler')
-    await eventually('the pooler is replaced', async () => {
-      const now = await shop.addresses('shop-pooler')
-      return now.length > 0 && !now.some((address) => poolers.includes(address))
-    })
-  })
-  assert.deepEqual(errors, [])
-  assert.equal(await clients('shop-pooler', 'app').ask('SELECT count(*) FROM pgbench_history'), String(transactions))
-  const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
-  assert.equal(await shop.credential('postgres', 'password'), 'new-postgres')
-  assert.equal(await clients('shop', 'postgres').ask(streaming), '1')
-})
 
 scenario(
   "a standby cluster with a lower max_connections than its source is restarted only once, and the status names the source's value",

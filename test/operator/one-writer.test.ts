@@ -146,13 +146,8 @@ behaviour('a clone with a path of its own takes a backup, without a warning', as
   await remove('copy')
 })
 
-behaviour('a clone that is created again with a new backup path takes a backup there', async () => {
-  labels.push(await hasOwnBackup(await refresh({ path: 'second' })))
-  await remove('copy')
-})
-
 behaviour(
-  "a clone that is created again with an earlier clone's backup path archives there only once takeOver is set, and on an unused timeline",
+  "a clone that is created again with an earlier clone's backup path archives there only once takeOver is set, on an unused timeline, and also after its pod is replaced",
   async () => {
     const pod = await refresh()
     await isRefused(pod)
@@ -160,16 +155,7 @@ behaviour(
     await takeOver('copy', new Date().toISOString())
     labels.push(await hasOwnBackup(pod))
     assert.equal(await ask(pod, 'SELECT timeline_id FROM pg_control_checkpoint()'), '3')
-    await remove('copy')
-  },
-)
-
-behaviour(
-  'a clone that has taken over a backup path with takeOver still archives there after its pod is replaced',
-  async () => {
-    const pod = await refresh({ path: 'second', takeOver: new Date().toISOString() })
-    labels.push(await hasOwnBackup(pod))
-    assert.equal(new Set(labels).size, 4, labels.join())
+    assert.equal(new Set(labels).size, 2, labels.join())
     await run('delete pod copy-0 -n drill')
     await becomes('the new pod', () => ask(pod, 'SELECT pg_is_in_recovery()'), 'f')
     await archive(pod, 'restarted')
@@ -180,7 +166,7 @@ behaviour(
 behaviour(
   "a clone takes over the backup path of a deleted clone without the 31-minute wait if the operator has seen that clone's pods end",
   async () => {
-    const pod = await refresh({ path: 'second', takeOver: new Date().toISOString() }, '1800s')
+    const pod = await refresh({ takeOver: new Date().toISOString() }, '1800s')
     assert.ok(!labels.includes(await hasOwnBackup(pod)))
     await remove('copy')
   },

@@ -1,10 +1,13 @@
-// Upgrades a cluster that the previous release created: first the operator, then the image. Finally the system passwords are changed.
+// Upgrades a cluster with backups and a pooler that the previous release created: first the operator, then the image. Finally the system passwords are changed.
 import assert from 'node:assert/strict'
+import { get } from 'node:https'
 import { PREVIOUS_RELEASE } from '../harness/checkouts.ts'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
+import { kubectl } from '../harness/operator/operator-lab.ts'
 import {
   behaviour,
+  conditionOf,
   create,
   eventually,
   field,
@@ -14,6 +17,7 @@ import {
   reconfigure,
   replaced,
   run,
+  shows,
   uids,
 } from './installation.ts'
 import { NEW_IMAGE, upgradeOperator, useReleasedOperator } from './released.ts'
@@ -24,10 +28,25 @@ const clients = (service: string, user = 'app'): Clients =>
   new Clients(place, shop, { service, user, database: 'shop' })
 
 useReleasedOperator(PREVIOUS_RELEASE, async () => {
-  const spec = { users: { app: [] }, databases: { shop: 'app' }, connectionPooler: { numberOfInstances: 1 } }
-  shop = await create('shop', { numberOfInstances: 2, ...spec })
+  const claim = { accessModes: ['ReadWriteMany'], resources: { requests: { storage: '1Gi' } } }
+  await kubectl(
+    place.lab.api,
+    ['apply', '-f', '-'],
+    JSON.stringify({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'nfs' }, spec: claim }),
+  )
+  shop = await create('shop', {
+    numberOfInstances: 2,
+    users: { app: [] },
+    databases: { shop: 'app' },
+    connectionPooler: { numberOfInstances: 1 },
+    env: [{ name: 'WALG_FILE_PREFIX', value: '/backups/$(SCOPE)' }],
+    additionalVolumes: [
+      { name: 'nfs', mountPath: '/backups', volumeSource: { persistentVolumeClaim: { claimName: 'nfs' } } },
+    ],
+  })
   await shop.settled()
   await clients('shop').prepare()
+  await shows('pg/shop', '.status.backup.last', /^\d+-\d+F$/)
 })
 
 const unnoticed = (work: () => Promise<unknown>): Promise<void> => clients('shop-pooler').unnoticed(work)
@@ -36,16 +55,26 @@ function poolerReplaced(old: string): Promise<unknown> {
   return eventually('the pooler is replaced', async () => !(await poolers()).includes(old))
 }
 
-behaviour('the upgraded operator manages the existing cluster, and replaces no pod', async () => {
-  const before = [await uids(shop), await poolers()]
-  await unnoticed(async () => {
-    await upgradeOperator()
-    await run('rollout status deploy/postgres-operator -n postgres-operator')
-    await shop.change({ postgresql: { parameters: { work_mem: '9MB' } } })
-    assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '9MB')
-  })
-  assert.deepEqual([await uids(shop), await poolers()], before)
-})
+behaviour(
+  'the upgraded operator manages the existing cluster without changing a pod or a pod template, and reports its archiving and last backup as successful',
+  async () => {
+    const state = async (): Promise<readonly unknown[]> => [
+      await uids(shop),
+      await poolers(),
+      await field('sts/shop deploy/shop-pooler', '.items[*].spec.template'),
+    ]
+    const before = await state()
+    await unnoticed(async () => {
+      await upgradeOperator()
+      await run('rollout status deploy/postgres-operator -n postgres-operator')
+      await shows('pg/shop', conditionOf('ContinuousArchiving'), 'True')
+      await shop.change({ postgresql: { parameters: { work_mem: '9MB' } } })
+      assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '9MB')
+    })
+    assert.deepEqual(await state(), before)
+    assert.equal(await field('pg/shop', conditionOf('LastBackupSucceeded')), 'True')
+  },
+)
 
 behaviour(
   "while the pods still run the old image, the routers' password can be changed, and the pooler reaches the primary afterwards",
@@ -74,9 +103,13 @@ behaviour(
 const editUser = (user: string): Promise<unknown> => shop.editSecret(shop.secretOf(user), { password: `new-${user}` })
 
 /** @returns the HTTP status with which the leader's REST API answers a request that is authenticated as `login` (user:password) */
-async function answerTo(login: string): Promise<number> {
-  const headers = { authorization: `Basic ${btoa(login)}` }
-  return (await fetch(`http://${(await shop.addresses('shop'))[0]}:8008/routing?router=test`, { headers })).status
+async function answerTo(login: string): Promise<number | undefined> {
+  const [host] = await shop.addresses('shop')
+  const tls = { ca: await shop.secret('shop.rest', 'ca.crt'), servername: 'shop-pods' }
+  return new Promise((done, fail) => {
+    const request = { host, port: 8008, path: '/routing?router=test', auth: login, ...tls }
+    get(request, (answer) => done(answer.resume().statusCode)).on('error', fail)
+  })
 }
 
 behaviour(
