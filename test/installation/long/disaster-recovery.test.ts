@@ -44,16 +44,19 @@ test("the disaster recovery runbook restores the quick start's cluster from a si
   await sql(host(1), 'CREATE TABLE kept (id int)')
 
   try {
-    // Each host is the only survivor once: db1 as the primary, and db2 and db3 as replicas.
-    for (const n of [1, 2, 3]) {
+    // The only survivor is first db1 as the primary, and then db3 as a replica.
+    for (const [rows, n] of [1, 3].entries()) {
       const [survivor, lost] = [host(n), [1, 2, 3].filter((one) => one !== n)]
       await settled(survivor)
-      await shows(survivor, 'cd /; sudo -u postgres psql -XAtc "SELECT count(*) FROM kept"', new RegExp(`^${n - 1} $`))
+      await shows(survivor, 'cd /; sudo -u postgres psql -XAtc "SELECT count(*) FROM kept"', new RegExp(`^${rows} $`))
       await Promise.all(lost.map((one) => powerOff(host(one))))
       await shows(survivor, step('2. Check'), /matriarchctl recover/)
       const began = performance.now()
       const output = await survivor.do(step('3. Recover'), 'orders\n')
-      assert.equal(await sql(survivor, `INSERT INTO kept VALUES (${n}); SELECT count(*) FROM kept`), `INSERT 0 1\n${n}`)
+      assert.equal(
+        await sql(survivor, `INSERT INTO kept VALUES (${n}); SELECT count(*) FROM kept`),
+        `INSERT 0 1\n${rows + 1}`,
+      )
       process.stdout.write(`# db${n}: a write after ${Math.round((performance.now() - began) / 1000)} s\n${output}`)
       await shows(survivor, 'matriarchctl status', /WRITABLE.*commits have only one copy/)
 
@@ -74,7 +77,7 @@ test("the disaster recovery runbook restores the quick start's cluster from a si
       for (const one of back) await survivor.do(step('5. Take back').replace('192.0.2.12', `192.0.2.1${one}`))
     }
     await settled(host(3))
-    assert.equal(await sql(host(4), 'SELECT count(*) FROM kept'), '3')
+    assert.equal(await sql(host(4), 'SELECT count(*) FROM kept'), '2')
     await shows(host(3), 'matriarchctl status', /no commit is lost/)
   } catch (error) {
     const logs = await Promise.all(

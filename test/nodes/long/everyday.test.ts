@@ -13,8 +13,6 @@ import { imageOf, releaseIn } from '../images.ts'
 import { installChart, OPERATOR, startLab } from '../lab.ts'
 import { conditionOf, holds, type Resource } from '../objects.ts'
 
-/** Release 5.5.0. */
-const RELEASE = PREVIOUS_RELEASE
 const LIMIT_MS = 4 * 60_000
 const RESOURCES = { requests: { cpu: '200m', memory: '256Mi' }, limits: { memory: '512Mi' } }
 
@@ -28,7 +26,7 @@ interface Status {
 type Postgresql = Resource<object, Status> & { readonly metadata: { readonly generation: number } }
 
 const skip = !hasCgroupV1() && 'this machine has no cgroup v1'
-const folder = skip ? '' : await enclose(RELEASE)
+const folder = skip ? '' : await enclose(PREVIOUS_RELEASE)
 
 /** A cluster in the namespace of the same name. */
 class Cluster {
@@ -150,7 +148,7 @@ describe('everyday changes under an operator that was upgraded without its CRDs'
   let olderPods = ''
   before(async () => {
     await startLab(folder)
-    await installChart(releaseIn(folder), imageOf(RELEASE))
+    await installChart(releaseIn(folder), imageOf(PREVIOUS_RELEASE))
     await older.create({ numberOfInstances: 2, dockerImage: undefined })
     await older.running(2)
     olderPods = await older.podIds()
@@ -159,7 +157,10 @@ describe('everyday changes under an operator that was upgraded without its CRDs'
         ' ',
       ),
     )
-    await older.until('the new operator has reconciled', (one) => holds(one, 'VolumesExpanded') && holds(one, 'Ready'))
+    await older.until(
+      'the new operator has reconciled',
+      (one) => conditionOf(one, 'BackupsConfigured') && holds(one, 'Ready'),
+    )
   })
 
   test("the upgrade replaces no pod, and a scale-down of the last release's members raises no alarm", async () => {

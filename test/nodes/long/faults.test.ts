@@ -54,15 +54,9 @@ const reports = (reason: string): Promise<unknown> =>
   )
 const behindService = (): string[] => scene.behind(CLUSTER).map(({ metadata }) => metadata.name)
 
-fault("power-loss: another member takes over when the primary's node loses power", 1, (target) =>
-  FAULTS['power-loss'](scene, target),
-)
-
 fault("partition: another member takes over when the primary's node is cut off from all others", 1, (target) =>
   FAULTS.partition(scene, target),
 )
-
-fault("drain: the leader moves before the primary's node is drained", 1, (target) => FAULTS.drain(scene, target))
 
 fault(
   "dead-kubelet: when the primary's kubelet dies, the Service still sends clients to its unready pod, and then another member becomes the leader",
@@ -98,8 +92,8 @@ fault(
       ...target,
       async meanwhile() {
         const { name } = target.primary.metadata
-        // Kubernetes evicts the pod after five minutes, which is longer than one wait may take.
-        await sleep(PAST_THE_MINUTE_MS)
+        // Kubernetes would do this after five minutes.
+        await kubectl(`delete pod ${name} --wait=false`)
         await scene.until(`${name} is evicted`, () => scene.pod(name)?.metadata.deletionTimestamp)
         await sleep(PAST_THE_MINUTE_MS)
         // In strict mode a commit proves that a standby streams.

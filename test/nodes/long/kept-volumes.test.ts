@@ -166,7 +166,7 @@ describe('a cluster keeps its data and its passwords', { skip }, () => {
   })
 
   test('the old cluster gets the new image, and a new cluster starts', async () => {
-    await apply(old, IMAGE)
+    await runFromManual('.', /^helm upgrade .* settings.docker_image=NEW-IMAGE/m, imageOf())
     await apply(current, IMAGE)
     await fill(current)
     const images = 'get -n old pods -l cluster-name -o jsonpath={.items[*].spec.containers[0].image}'

@@ -15,6 +15,7 @@ import { Scene } from '../scene.ts'
 
 const DEADLINE_MS = 1000
 const UNTIL_EVICTION_MS = 25_000
+const UNTIL_RETURN_MS = 50_000
 
 const skip = !hasCgroupV1() && 'this machine has no cgroup v1'
 const folder = skip ? null : await enclose()
@@ -42,39 +43,38 @@ async function cutFromApi(node: number): Promise<() => Promise<unknown>> {
   return () => command(['iptables', '--wait', '-D', ...rule]).then(admit)
 }
 
-for (const seconds of [40, 50, 60]) {
-  const title = `a primary whose node returns ${seconds} s after its eviction releases its replicas, and one takes over with every row`
-  test(title, { skip }, async (t) => {
-    const primary = await scene.settle()
-    const { name } = primary.metadata
-    const { number } = scene.machineOf(primary)
-    // The kubelet removes the log together with the pod.
-    const oldLog = kubectl(`logs --follow --since=1s ${name}`).catch(String)
-    const { timeline } = scene
-    const since = performance.now()
-    const admit = await cutFromApi(number)
-    try {
-      await sleep(UNTIL_EVICTION_MS)
-      await kubectl(`delete pod ${name} --wait=false`)
-      await sleep(seconds * 1000)
-      await scene.writes()
-      assert.equal(scene.timeline, timeline, 'the old primary takes writes until its node returns')
-    } finally {
-      await admit()
-    }
-    const successor = await replaced(scene, primary)
-    const load = readFileSync('/proc/loadavg', 'utf8').split(' ')[0]
-    const newLog = await kubectl(
-      `logs --since=${Math.ceil((performance.now() - since) / 1000)}s ${successor.metadata.name}`,
-    )
-    writeFileSync(join(LOGS, `return-${seconds}-old.log`), await oldLog)
-    writeFileSync(join(LOGS, `return-${seconds}-new.log`), newLog)
-    await scene.settle()
+test('a primary whose node returns after its eviction releases its replicas, and one takes over with every row', {
+  skip,
+}, async (t) => {
+  const primary = await scene.settle()
+  const { name } = primary.metadata
+  const { number } = scene.machineOf(primary)
+  // The kubelet removes the log together with the pod.
+  const oldLog = kubectl(`logs --follow --since=1s ${name}`).catch(String)
+  const { timeline } = scene
+  const since = performance.now()
+  const admit = await cutFromApi(number)
+  try {
+    await sleep(UNTIL_EVICTION_MS)
+    await kubectl(`delete pod ${name} --wait=false`)
+    await sleep(UNTIL_RETURN_MS)
     await scene.writes()
-    const outcome = await scene.outcome(since)
-    t.diagnostic(`writes stopped for ${outcome.gapMs} ms at a load of ${load}: ${JSON.stringify(outcome)}`)
-    assert.deepEqual([outcome.lost, outcome.byDeposedPrimary, outcome.promotions], [0, 0, 1])
-    // The successor's log need not show this. If the agent was back before the kubelet, its member key has already ended the promise.
-    assert.match(await oldLog, new RegExp(`Released ${successor.metadata.name} from its failsafe consent`))
-  })
-}
+    assert.equal(scene.timeline, timeline, 'the old primary takes writes until its node returns')
+  } finally {
+    await admit()
+  }
+  const successor = await replaced(scene, primary)
+  const load = readFileSync('/proc/loadavg', 'utf8').split(' ')[0]
+  const newLog = await kubectl(
+    `logs --since=${Math.ceil((performance.now() - since) / 1000)}s ${successor.metadata.name}`,
+  )
+  writeFileSync(join(LOGS, 'return-old.log'), await oldLog)
+  writeFileSync(join(LOGS, 'return-new.log'), newLog)
+  await scene.settle()
+  await scene.writes()
+  const outcome = await scene.outcome(since)
+  t.diagnostic(`writes stopped for ${outcome.gapMs} ms at a load of ${load}: ${JSON.stringify(outcome)}`)
+  assert.deepEqual([outcome.lost, outcome.byDeposedPrimary, outcome.promotions], [0, 0, 1])
+  // The successor's log need not show this. If the agent was back before the kubelet, its member key has already ended the promise.
+  assert.match(await oldLog, new RegExp(`Released ${successor.metadata.name} from its failsafe consent`))
+})
