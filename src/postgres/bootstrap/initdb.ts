@@ -52,8 +52,9 @@ export async function runInitdb(
   }
   if (!superuser.password) return initdb([])
   // initdb puts this text into a statement, which its server can log. The bootstrap then hashes the password anew if
-  // the cluster uses MD5.
-  const password = await scramSecret(superuser.password)
+  // the cluster uses MD5. Before PostgreSQL 14, initdb reads only 99 characters, and a SCRAM secret has more.
+  const takesSecret = (await binaryVersion(commands, signal)) >= 140000
+  const password = takesSecret ? await scramSecret(superuser.password) : superuser.password
   return withScratchFolder(
     { prefix: 'matriarch-initdb-', files: { password }, places: passwordPlaces(config) },
     (folder) => initdb([`--pwfile=${join(folder, 'password')}`]),
