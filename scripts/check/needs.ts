@@ -29,6 +29,14 @@ import { BUILT } from './test-files.ts'
 
 type Find = (options: Options) => Environment | undefined
 
+/** For each supported major version, a need such as `PostgreSQL 13`, which replaces the machine's PostgreSQL. */
+const ONE_MAJOR: Readonly<Record<`PostgreSQL ${number}`, Find>> = Object.fromEntries(
+  MAJORS.map((major) => [
+    `PostgreSQL ${major}`,
+    () => ({ variables: { PGBIN: postgresBin(major), PG_BIN: postgresBin(major) } }),
+  ]),
+)
+
 /** How to find each need. They are looked for in this order, because later needs use the programs of earlier ones. Each error names the remedy. */
 const FINDS = {
   root() {
@@ -73,6 +81,7 @@ const FINDS = {
   'every PostgreSQL': () => ({
     variables: { MATRIARCH_EVERY_PG: MAJORS.map((major) => postgresBin(major)).join(delimiter) },
   }),
+  ...ONE_MAJOR,
   'PostgreSQL with extensions'() {
     const [old, next] = ['17', '18'].map((major) => postgresBin(major, ['cron', 'pgaudit']))
     return { variables: { PGBIN: old, PG_BIN: old, MATRIARCH_NEWER_PG: next, MATRIARCH_NEWER_MAJOR: '18' } }
@@ -132,7 +141,7 @@ const FINDS = {
   'Debian updates': () => ({ variables: { MATRIARCH_LATER_DEBS: laterDebs() } }),
 } satisfies Record<string, Find | ((options: Options) => void)>
 
-export type Need = keyof typeof FINDS
+export type Need = keyof typeof FINDS | keyof typeof ONE_MAJOR
 export type Provisions = ReadonlyMap<Need, Found<Environment | undefined>>
 
 export const NEED_OF_DCS: Readonly<Record<string, readonly Need[]>> = {

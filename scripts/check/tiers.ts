@@ -1,4 +1,5 @@
 // The table of all checks and tests: their tier, their suite and what they need. CONTRIBUTING.md explains the tiers.
+import { MAJORS } from '../provision/postgres.ts'
 import type { Need } from './needs.ts'
 import type { Dcs } from './options.ts'
 
@@ -130,6 +131,14 @@ export const TABLE: readonly Row[] = [
   { suite: 'pg', tier: 'servers', files: ['src/backup/**.pg'], needs: [...STACK, 'SeaweedFS'] },
   { suite: 'pg', tier: 'servers', files: ['**.pg'], except: ['test/acceptance/**'], needs: STACK },
   { suite: 'catalogue', tier: 'long', files: ['test/catalogue/*'], needs: [...MACHINE, 'every PostgreSQL'] },
+  ...MAJORS.map(
+    (major): Row => ({
+      suite: `postgres-${major}`,
+      tier: 'long',
+      files: ['test/versions/*'],
+      needs: ['ports', 'PostgreSQL', `PostgreSQL ${Number(major)}`],
+    }),
+  ),
   {
     // These tests run on the machine's own programs, because they have not been tried on other versions.
     suite: 'acceptance',

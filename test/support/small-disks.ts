@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, statfsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { memberFile } from '../../src/agent/init/member-file.ts'
-import type { JsonObject } from '../../src/cluster/text/json.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { Disk } from '../harness/disk.ts'
 import type { ConfigDocument, Member } from '../harness/member.ts'
 import { giveTo, serverUser } from '../harness/server-user.ts'
 import { Session } from '../harness/sql.ts'
 import { sleep } from '../harness/wait.ts'
+import { quickStartSettings } from './quick-start-settings.ts'
 import { withLogs } from './story.ts'
 
 export const DISK_MB = 400
@@ -24,30 +23,6 @@ interface SmallDisks {
   readonly localParameters?: ConfigDocument
   /** Each disk also holds its member's Raft log. */
   readonly hasRaftLogs?: boolean
-}
-
-/** The dynamic configuration of `matriarch init --replication quorum --fast-failover`, without its access rules, which need TLS. */
-function quickStart(parameters: ConfigDocument): ConfigDocument {
-  const host = { name: 'n1', address: '127.0.0.1' }
-  const passwords = { rest: '', router: '', raft: '', superuser: '', replication: '', rewind: '' }
-  const paths = { configDir: '', binDir: '', dataDir: '' }
-  const cluster = {
-    cluster: 'disks',
-    hosts: [host, host, host],
-    reporting: [],
-    witnesses: [],
-    clients: [],
-    passwords,
-    ...paths,
-  }
-  const file = memberFile({ ...cluster, replication: 'quorum', fastFailover: true }, host, true)
-  const { dcs } = file['bootstrap'] as { dcs: { postgresql: { pg_hba: string[]; parameters: JsonObject } } }
-  const { pg_hba: _, ...postgresql } = dcs.postgresql
-  // The members share one machine's memory.
-  return {
-    ...dcs,
-    postgresql: { ...postgresql, size_memory: false, parameters: { ...postgresql.parameters, ...parameters } },
-  }
 }
 
 /**
@@ -67,7 +42,7 @@ export async function onSmallDisks(
     timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
     purpose: 'disks',
     parameters: localParameters,
-    dcs: { ...quickStart({ ...small, ...parameters }), ...dcs },
+    dcs: { ...quickStartSettings({ ...small, ...parameters }), ...dcs },
     placeOf: (_, folder) => ({ dataDir: join(folder, 'disk', 'data') }),
   })
   const disks: Disk[] = []
