@@ -5,13 +5,14 @@ import { Session } from '../../test/harness/sql.ts'
 import { sleep } from '../../test/harness/wait.ts'
 import { HEAL_MS } from '../bench.ts'
 import { median } from '../rows.ts'
+import type { Figures } from '../run.ts'
 import { expect, psql } from './programs.ts'
 import type { StagePlan } from './stage.ts'
 import type { Turn } from './task.ts'
 
 export const CROWD = { databases: 100, connections: 500 }
-const WINDOWS = 7
-/** In each window. */
+const ROUNDS = 7
+/** In each window, which has at most one request. */
 const CYCLES = 2
 
 export const CROWDED: Omit<StagePlan, 'agent'> = {
@@ -35,33 +36,39 @@ export async function monitor({ stage, primary, measure }: Turn): Promise<void> 
     for (let i = 0; i < CROWD.connections; i++)
       sessions.push(await Session.open({ ...primary.server, database: databases[i % databases.length] ?? '' }, HEAL_MS))
     await stage.settle()
-    await measure('agent', async () => {
-      const idleMs = await cpuMsOfWindow(primary, null)
-      const cpuMsOf = async (path: string): Promise<number> => (await cpuMsOfWindow(primary, path)) - idleMs
-      return {
-        cycleCpuMs: idleMs / CYCLES,
-        metricsCpuMs: await cpuMsOf('/metrics'),
-        clusterCpuMs: await cpuMsOf('/cluster'),
-      }
-    })
+    await measure('agent', () => cpuFigures(primary))
   } finally {
     for (const session of sessions) session.destroy()
   }
 }
 
-/** A window has one request, so that no answer comes from a cache. The median leaves out the rare tasks of an agent. */
-async function cpuMsOfWindow(primary: Member, path: string | null): Promise<number> {
+/**
+ * The three kinds of window take turns, so that a change of the machine's load affects them alike. That also keeps scrapes six seconds apart: more
+ * frequent ones would count as an open dashboard, for which the agent polls the DCS. The median leaves out the rare tasks of an agent.
+ */
+async function cpuFigures(primary: Member): Promise<Figures> {
   const roots = [primary.agentPid, primary.postmasterPid()].filter((pid) => pid !== null)
   const pids = [...new Set(roots.flatMap(processTree))].filter(
     (pid) => !/^postgres: .*(tenant|writer)/.test(processTitle(pid)),
   )
   const total = (): number => pids.reduce((sum, pid) => sum + cpuMsWithChildren(pid), 0)
-  const windows: number[] = []
-  for (let i = 0; i < WINDOWS; i++) {
+  const cpuMsOfWindow = async (path: string | null): Promise<number> => {
     const before = total()
     const [answer] = await Promise.all([path === null ? null : primary.rest('GET', path), sleep(CYCLES * 1000)])
     if (path !== null) expect(`the status of ${path}`, String(answer?.status), '200')
-    windows.push(total() - before)
+    return total() - before
   }
-  return median(windows)
+  const rounds: Record<'idle' | 'metrics' | 'cluster', number>[] = []
+  for (let i = 0; i < ROUNDS; i++)
+    rounds.push({
+      idle: await cpuMsOfWindow(null),
+      metrics: await cpuMsOfWindow('/metrics'),
+      cluster: await cpuMsOfWindow('/cluster'),
+    })
+  const idleMs = median(rounds.map(({ idle }) => idle))
+  return {
+    cycleCpuMs: idleMs / CYCLES,
+    metricsCpuMs: median(rounds.map(({ metrics }) => metrics)) - idleMs,
+    clusterCpuMs: median(rounds.map(({ cluster }) => cluster)) - idleMs,
+  }
 }
