@@ -407,9 +407,10 @@ export function metricsText(
   metrics: readonly Metric[] = METRICS,
 ): string {
   const member = `scope="${escapeLabel(snapshot.status.scope)}",name="${escapeLabel(snapshot.status.name)}"`
+  const facts = { ...snapshot, ...context }
   return metrics
     .map(({ name, type, help, value }) => {
-      const found = value({ ...snapshot, ...context })
+      const found = value(facts)
       if (found === null) return ''
       const lines =
         typeof found === 'object'
