@@ -484,7 +484,7 @@ export class SqlSessions implements ServerSql {
     return 'failed'
   }
 
-  /** Uses the connection of the REST server, so that the HA cycle never waits for this query. */
+  /** Uses the connection of the REST server, so that the HA cycle never waits for this query. It is prepared, because it runs after every cycle. */
   async commitSettings(signal: AbortSignal): Promise<CommitSettings | null> {
     if (!this.#server.isAlive() || this.isNotThereYet() || this.loginLock !== null) return null
     const outcome = await this.#restapi.query(
@@ -492,6 +492,7 @@ export class SqlSessions implements ServerSql {
         ON d.name = 'recovery_min_apply_delay' AND pg_catalog.pg_is_in_recovery()`,
       [],
       budgetOf(this.#context.clock, STATEMENT_LIMIT_MS, signal),
+      'matriarch_commit_settings',
     )
     if (outcome.kind !== 'rows') return null
     const settings = await this.#commitSettings.read(outcome.rows[0])
