@@ -93,7 +93,8 @@ function createPorts(context: Context) {
   const guard = new StartGuard(context, server)
   const callbacks = new CallbackRunner(context)
   const sql: SqlSessions = new SqlSessions(context, server, {
-    onObserved: (seen, signal) => {
+    onObserved: async (seen, signal) => {
+      if (configuration.isCheckedFor(seen)) return
       // Each status query is followed by a check of the configuration, which may write files. `upkeepWait` keeps a primary's cycle from hanging there
       // on a stalled disk, because that cycle has to renew the lock.
       const upkeep = (): Promise<void> => configuration.afterObservation(seen, signal)

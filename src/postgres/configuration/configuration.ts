@@ -60,9 +60,8 @@ export class Configuration implements ServerConfiguration {
   /** Whether `adopt` has ended. Its own queries are observations too, and must not start the work of `afterObservation`. */
   #hasAdoptEnded = false
   #lastInRecoveryAt: Instant | null = null
-  /** A cycle passes the same observation to `afterObservation` many times. These are the last ones for which two of its checks have read the disk. */
-  #versionCheckedFor: Observation | null = null
-  #placeholderCheckedFor: { readonly seen: Observation; readonly facts: SyncNamesFacts } | null = null
+  /** The inputs of the last call of `afterObservation` that ran to its end. */
+  #lastChecked: { readonly seen: Observation; readonly facts: SyncNamesFacts } | null = null
 
   constructor(parts: RunningParts) {
     this.#parts = parts
@@ -227,13 +226,14 @@ export class Configuration implements ServerConfiguration {
   async afterObservation(seen: Observation, signal: AbortSignal): Promise<void> {
     if (!this.#hasAdoptEnded) return
     const { server } = this.#parts
+    const facts = this.#files.syncFacts()
     const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
     if (inRecovery) this.#lastInRecoveryAt = seen.at
     // Restored files are as old as their backup, so the server is treated like one that ran before this agent.
     if (await this.isInManualRecovery()) return this.#postpone('join')
     this.#commitRelease.afterObservation(seen)
     if (this.#isInFailover()) return
-    this.#checkInstalledVersion(seen)
+    this.#checkInstalledVersion()
     // The server has left recovery, but the cycle has yet to record the new role, on which the configuration depends.
     if (this.#state.postponed && !inRecovery && server.role === 'replica') return
     if (this.#state.postponed?.step === 'join') await this.#resumePostponed(signal)
@@ -242,7 +242,7 @@ export class Configuration implements ServerConfiguration {
     await this.#overrides.check(loadedAt, signal)
     await this.#resumePostponed(signal)
     // The placeholder depends on the role, so it is checked only while the recorded role agrees with the server's answer.
-    if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#checkPlaceholder(seen, signal)
+    if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#updatePlaceholder(signal)
     if (!this.#state.postponed) await this.#drift.check(seen, this.#recovery.isKeptInPause, signal)
     if (!this.#state.postponed && loadedAt !== null) await this.#checkCommitWait(loadedAt, signal)
     await this.#checkAfterReload(loadedAt, signal)
@@ -250,24 +250,22 @@ export class Configuration implements ServerConfiguration {
     const { isManaged, readsOtherMainFile, written } = this.#state
     if (isManaged && !readsOtherMainFile && loadedAt !== null)
       await edits.check(loadedAt, { recoveryConf: inForce.recoveryConf, written }, signal)
+    this.#lastChecked = { seen, facts }
   }
 
-  #checkInstalledVersion(seen: Observation): void {
+  /** A cycle uses one observation many times. The checks are repeated only if the role, the settings or the standbys have changed meanwhile. */
+  isCheckedFor(seen: Observation): boolean {
+    const last = this.#lastChecked
+    return seen === last?.seen && !this.#state.postponed && isDeepStrictEqual(this.#files.syncFacts(), last.facts)
+  }
+
+  #checkInstalledVersion(): void {
     const { log, server, sql } = this.#parts
-    if (seen === this.#versionCheckedFor) return
-    this.#versionCheckedFor = seen
     const postmaster = server.current()
     if (postmaster) void this.#upkeep.check(postmaster.pid)
     this.#files.installed
       .refresh(sql.heartbeat.serverVersion, server.watchSignal)
       .catch((error: unknown) => log.warning(`The installed version of PostgreSQL is unknown: ${errorText(error)}`))
-  }
-
-  /** Compares the placeholder's file with what it should hold, once for each observation, and again if the cycle changes what it should hold. */
-  async #checkPlaceholder(seen: Observation, signal: AbortSignal): Promise<void> {
-    const [last, facts] = [this.#placeholderCheckedFor, this.#files.syncFacts()]
-    if (seen === last?.seen && isDeepStrictEqual(facts, last.facts)) return
-    if (await this.#updatePlaceholder(signal)) this.#placeholderCheckedFor = { seen, facts }
   }
 
   #postpone(step: PostponedStep['step']): void {
@@ -278,22 +276,20 @@ export class Configuration implements ServerConfiguration {
    * Sets or clears the placeholder in a standby's `synchronous_standby_names`. The placeholder is a name that no standby has, so that commits wait
    * from the first moment of a promotion. It has a file of its own, which postgresql.conf includes. postgresql.conf is rewritten only if that include
    * is outdated, and not in a pause.
-   * @returns whether the files were checked and needed no change
    */
-  async #updatePlaceholder(signal: AbortSignal): Promise<boolean> {
+  async #updatePlaceholder(signal: AbortSignal): Promise<void> {
     const { files, log, server } = this.#parts
-    if (this.#state.customBootstrap || server.state !== 'running') return false
+    if (this.#state.customBootstrap || server.state !== 'running') return
     try {
       const isOutdated = await files.standbyNames.isIncludeOutdated(files.syncFacts())
       if (isOutdated && (await files.writeScopeFor('repair')) !== 'nothing')
         await files.writeServerConfiguration(signal)
       // postgresql.conf stays as it is, so only the placeholder's own file is updated. `update` returns whether that file has changed.
-      else if (!(await files.managed.serialized(() => files.standbyNames.update(files.syncFacts())))) return true
+      else if (!(await files.managed.serialized(() => files.standbyNames.update(files.syncFacts())))) return
       server.reload()
     } catch (error) {
       log.error(`Failed to update the placeholder in ${SYNC_NAMES}: ${errorText(error)}`)
     }
-    return false
   }
 
   /** @param loadedAt when the server last read its files; `null`: it has not answered yet, so only a broken library is withdrawn */

@@ -269,6 +269,19 @@ test('while a suspended checkpointer keeps commits waiting despite an empty sync
   assert.equal(await commit(lone), 'acknowledged')
 })
 
+test('the files are checked once for each observation, and again if the standbys change within its cycle', async () => {
+  const standby = await standbyOfThree()
+  const isChecked = (): boolean => {
+    const seen = standby.sql.lastObserved
+    return seen !== null && standby.configuration.isCheckedFor(seen)
+  }
+  await until(() => observe(standby).then(isChecked), 'an observation is checked', LIMIT_MS)
+  standby.configuration.expectStandbys(false)
+  assert.equal(isChecked(), false)
+  await standby.sql.observe(never)
+  await shows(standby, '')
+})
+
 test('without strict mode a promoted standby acknowledges commits although a configuration error keeps a reload from removing its placeholder', async () => {
   const standby = await standbyOfThree()
   await appendFile(join(standby.dataDir, 'postgresql.base.conf'), 'work_men = 1\n')
