@@ -8,7 +8,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
 import type { Timeline } from '../cluster/wal/timeline.ts'
-import { type CopyServer, makeFolder, queryCopy, removeTree, stopCopy, whyNotEnoughSpace } from '../pg-tools/copy.ts'
+import { type CopyServer, makeFolder, queryCopy, removeTree, stopCopy, tablespacesOf, whyNotEnoughSpace } from '../pg-tools/copy.ts'
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
 import { killPrefetch } from '../pg-tools/prefetch.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -73,11 +73,6 @@ function isFreePort(host: string, port: number): Promise<boolean> {
     server.once('error', () => resolve(false))
     server.listen({ host, port }, () => server.close(() => resolve(true)))
   })
-}
-
-/** The directory beside the copy's data directory into which its tablespaces are restored. */
-export function tablespacesOf(dataDir: string): string {
-  return `${dataDir}.tablespaces`
 }
 
 /** Restores and recovers a copy. A copy that does not start is removed, which is safe because its directory was empty before. */

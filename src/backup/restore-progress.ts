@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
-import type { CopyServer } from '../pg-tools/copy.ts'
+import { type CopyServer, tablespacesOf } from '../pg-tools/copy.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
 import { startIsolated } from '../pg-tools/isolation.ts'
 import { whileMeasuring } from '../pg-tools/measuring.ts'
@@ -28,7 +28,7 @@ export function restoreWithProgress(
 ): Promise<RestoreOutcome> {
   const { into, backup } = request
   const measure = async (ended: AbortSignal): Promise<void> => {
-    const doneBytes = await directorySize([into, `${into}.tablespaces`], ended)
+    const doneBytes = await directorySize([into, tablespacesOf(into)], ended)
     onProgress('restoring files', { doneBytes, totalBytes: backup.bytes })
   }
   onProgress('restoring files')

@@ -12,11 +12,10 @@ import { withInServiceTime } from '../cluster/wal/pitr-reason.ts'
 import { historyFileName, type Timeline } from '../cluster/wal/timeline.ts'
 import { syncDirectory } from '../files/sync.ts'
 import { writeFile } from '../files/write.ts'
-import { removeTree, signalCopy } from '../pg-tools/copy.ts'
+import { removeTree, signalCopy, tablespacesOf } from '../pg-tools/copy.ts'
 import { COPY_MARK } from '../pg-tools/copy-mark.ts'
 import { newestHistoryFile, walFolder } from '../pg-tools/history-files.ts'
 import { type Clock, pollUntil } from '../ports/clock.ts'
-import { tablespacesOf } from './make-copy.ts'
 
 /** The directory that keeps the data which a restore has replaced, so that the restore can be undone. */
 export function beforeRestoreDir(dataDir: string): string {

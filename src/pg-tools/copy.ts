@@ -35,6 +35,11 @@ const TOOL_LIMIT_MS = 60_000
 /** A copy needs this much extra space, because recovery writes and recycles WAL. */
 const ROOM_FOR_WAL = 256 * 1024 * 1024
 
+/** The directory beside a copy's data directory into which its tablespaces are restored. */
+export function tablespacesOf(dataDir: string): string {
+  return `${dataDir}.tablespaces`
+}
+
 /** @returns the reason why the backup does not fit at that place, or `null` if it fits */
 export async function whyNotEnoughSpace(
   { bytes }: { readonly bytes: number },

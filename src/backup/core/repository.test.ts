@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseBackupPlan } from '../../cluster/settings/backup-plan.ts'
 import { dueBackup, dueTest, repositoryMismatch } from './due.ts'
-import { backupBefore, parseRepository, type Repository } from './repository.ts'
+import { parseRepository } from './pgbackrest-repository.ts'
+import { backupBefore, type Repository } from './repository.ts'
 import { backupFor, databaseFor } from './restorable.ts'
 
 /** The fixtures have the form that pgBackRest 2.45 prints. */
@@ -43,6 +44,19 @@ test("parsing pgBackRest's info keeps all digits of the system identifier, and l
   const missing = '[{"backup":[],"db":[],"name":"x","status":{"code":1,"message":"missing stanza path"}}]'
   assert.deepEqual(parseRepository(missing), { backups: [], database: null, problem: null })
   for (const text of ['', '{}', '[]', '[5]', 'ERROR']) assert.equal(parseRepository(text), null, text)
+})
+
+test('a listing of pgBackRest that cannot be read is no empty repository, and one damaged backup costs only itself', () => {
+  const damaged = { ...FULL, timestamp: { start: '2026-12-13', stop: '2026-12-13' } }
+  for (const stanza of [
+    {},
+    { db: [database] },
+    { db: [database], backup: { [FULL.label]: FULL } },
+    { db: [database], backup: [damaged] },
+    { db: ['15'], backup: [FULL] },
+  ])
+    assert.equal(parseRepository(JSON.stringify([stanza])), null, JSON.stringify(stanza))
+  assert.deepEqual(read(damaged, INCREMENTAL).backups, read(INCREMENTAL).backups)
 })
 
 test('the backups from before a major upgrade are listed if their PostgreSQL version is asked for', () => {

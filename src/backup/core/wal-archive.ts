@@ -34,6 +34,11 @@ const HISTORY_FILE = /^[0-9A-F]{8}\.history(?:\.(?:[a-z0-9]{2,4})?)?$/
 /** The possible values of `wal_segment_size`. The default comes first, so that it wins if several fit. */
 const SEGMENT_SIZES = [16, 1, 2, 4, 8, 32, 64, 128, 256, 512, 1024].map((megabytes) => megabytes * 2 ** 20)
 
+/** The names of WAL segments and history files begin with their timeline. Any other name gives `null`. */
+export function timelineOfFile(name: string): Timeline | null {
+  return parseTimeline(Number.parseInt(/^[0-9A-F]{8}/.exec(name)?.[0] ?? '', 16))
+}
+
 /**
  * Takes the listing of an archive file by file, and keeps only ranges of consecutive segments. So a large archive needs little memory, and does not
  * block the event loop for long.
@@ -49,7 +54,7 @@ export class ArchiveListing {
   }
 
   add({ name, bytes, archivedMs }: ArchivedFile): void {
-    const timeline = parseTimeline(Number.parseInt(name.slice(0, 8), 16))
+    const timeline = timelineOfFile(name)
     if (timeline === null || bytes === 0) return
     if (HISTORY_FILE.test(name)) this.historyFiles.push(`${name} ${archivedMs}`)
     const found = SEGMENT_FILE.exec(name)
@@ -102,7 +107,7 @@ export function segmentBytesOf(backups: readonly Backup[]): number | null {
  */
 export function withoutEarlyArrivals(archive: WalArchive, unarchived: string | undefined): WalArchive {
   const number = segmentNumber(unarchived, archive.segmentBytes)
-  const timeline = parseTimeline(Number.parseInt(unarchived?.slice(0, 8) ?? '', 16))
+  const timeline = timelineOfFile(unarchived ?? '')
   if (number === null || timeline === null) return archive
   const runs = new Map(archive.runs)
   const inOrder = runs.get(timeline)?.filter(({ first }) => first <= number) ?? []

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ArchivedFile } from '../core/wal-archive.ts'
-import { parseWalGLine, repoLsReader } from './archive-files.ts'
+import { parseWalGLine, pgBackRestFiles, repoLsReader, walGFiles } from './archive-files.ts'
 
 const SEGMENT = `000000010000000000000002-${'0a'.repeat(20)}.gz`
 
@@ -31,4 +31,15 @@ test("WAL-G's listing is read in any time zone", () => {
   })
   for (const line of ['type size last modified name', 'dir 0 0001-01-01 00:00:00 +0000 UTC old/', ''])
     assert.equal(parseWalGLine(line), null)
+})
+
+test('a listing of an unknown format is no empty archive', async (t) => {
+  const kinds = async (output: string): Promise<readonly string[]> => {
+    const command = ['sh', '-c', `echo '${output}'`, 'tool']
+    const location = { walFolders: [{ repository: 1, id: '15-1' }] }
+    const tools = [pgBackRestFiles(command, 'orders'), walGFiles(command)]
+    return (await Promise.all(tools.map((tool) => tool.list(location, () => {}, t.signal)))).map(({ kind }) => kind)
+  }
+  assert.deepEqual(await kinds(`[{"name":"${SEGMENT}","size":16500}]`), ['failed', 'failed'])
+  assert.deepEqual(await kinds('{".":{"type":"path"}}'), ['done', 'done'])
 })

@@ -2,17 +2,20 @@
  * Lists the WAL archive and fetches single segments with pgBackRest or WAL-G, so that the agent can find gaps in the archive and compute the recovery
  * window.
  */
+import { DONE, NOT_UNDERSTOOD, PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS } from './port.ts'
 import { join } from 'node:path'
-import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
+import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Repository } from '../core/repository.ts'
 import type { ArchivedFile } from '../core/wal-archive.ts'
 
 /** `walFolders` names the folders that hold the cluster's WAL in pgBackRest's repositories. WAL-G does not need it. */
 type WalLocation = Pick<Repository, 'walFolders'>
 
+type OnFile = (file: ArchivedFile) => void
+
 /** Reads the WAL archive of a repository. Nothing here writes to it. */
 export interface ArchiveFiles {
-  list(location: WalLocation, onFile: (file: ArchivedFile) => void, signal: AbortSignal): Promise<ToolOutcome>
+  list(location: WalLocation, onFile: OnFile, signal: AbortSignal): Promise<ToolOutcome>
   /**
    * Fetches the segment `name` into `folder`.
    * @param dataDir the data directory of a member on this host, without which pgBackRest delivers no segment
@@ -24,9 +27,7 @@ export interface ArchiveFiles {
   ): Promise<ToolOutcome>
 }
 
-const FILE_LIMIT_MS = 60_000
 const LIST_LIMIT_MS = 300_000
-const DONE: ToolOutcome = { kind: 'done', output: '' }
 /** Matches a file in the JSON of `pgbackrest repo-ls`. The groups are its name, its size and its time in seconds. */
 const JSON_ENTRY = /([^"/]{1,100})":\{"type":"file","size":(\d+),"time":(\d+)[,}]/g
 /**
@@ -38,7 +39,7 @@ const CARRIED_MAX = 1000
 const WAL_G_LINE = /^obj +(\d+) +(\S+) ([\d:]{8})\S* ([+-]\d\d)(\d\d) \S+ +(\S+)/
 
 /** Parses `pgbackrest repo-ls --output=json`, which is one long line, from chunks that may end anywhere. */
-export function repoLsReader(onFile: (file: ArchivedFile) => void): (piece: string) => void {
+export function repoLsReader(onFile: OnFile): (piece: string) => void {
   let rest = ''
   return (piece) => {
     const text = rest + piece
@@ -58,34 +59,35 @@ export function parseWalGLine(line: string): ArchivedFile | null {
   return name === undefined || Number.isNaN(archivedMs) ? null : { name, bytes: Number(bytes), archivedMs }
 }
 
-/** The options for a tool whose output is passed to `read` instead of being collected. */
-function listingOptions(signal: AbortSignal, read: (line: string) => void): ToolOptions {
-  const onOutputLine = (line: string): boolean => {
-    read(line)
+/** Streams a listing through its reader. One that names WAL and yields no file has an unknown format, and must not pass for an empty archive. */
+async function listFiles(
+  argv: readonly string[],
+  readerFor: (onFile: OnFile) => (piece: string) => void,
+  onFile: OnFile,
+  signal: AbortSignal,
+): Promise<ToolOutcome> {
+  let [namesWal, hasFile] = [false, false]
+  const read = readerFor((file) => {
+    hasFile = true
+    onFile(file)
+  })
+  const onOutputLine = (piece: string): boolean => {
+    namesWal ||= /[0-9A-F]{24}/.test(piece)
+    read(piece)
     return true
   }
-  return { limitMs: LIST_LIMIT_MS, signal, inBackground: true, onOutputLine }
+  const outcome = await runTool(argv, { limitMs: LIST_LIMIT_MS, signal, inBackground: true, onOutputLine })
+  return outcome.kind === 'done' && namesWal && !hasFile ? { kind: 'failed', reason: NOT_UNDERSTOOD } : outcome
 }
 
 /** Reads all repositories of pgBackRest as one archive, because recovery takes each file from any of them. */
 export function pgBackRestFiles(command: readonly string[], stanza: string): ArchiveFiles {
-  const run = (repository: number, args: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
-    runTool(
-      [
-        ...command,
-        `--stanza=${stanza}`,
-        '--log-level-console=off',
-        '--log-level-stderr=warn',
-        `--repo=${repository}`,
-        ...args,
-      ],
-      options,
-    )
+  const commandFor = (repo: number) => [...command, `--stanza=${stanza}`, ...PGBACKREST_QUIET, `--repo=${repo}`]
   return {
     async list({ walFolders = [] }, onFile, signal) {
       for (const { repository, id } of walFolders) {
         const args = ['--output=json', '--recurse', 'repo-ls', `archive/${stanza}/${id}`]
-        const outcome = await run(repository, args, listingOptions(signal, repoLsReader(onFile)))
+        const outcome = await listFiles([...commandFor(repository), ...args], repoLsReader, onFile, signal)
         if (outcome.kind === 'failed') return outcome
       }
       return DONE
@@ -94,7 +96,7 @@ export function pgBackRestFiles(command: readonly string[], stanza: string): Arc
       let outcome: ToolOutcome = { kind: 'failed', reason: 'this host has no data directory of the cluster' }
       const args = [`--pg1-path=${dataDir}`, '--no-archive-async', 'archive-get', name, join(folder, name)]
       for (const { repository } of dataDir === null ? [] : walFolders) {
-        outcome = await run(repository, args, { limitMs: FILE_LIMIT_MS, signal })
+        outcome = await runTool([...commandFor(repository), ...args], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
         if (outcome.kind === 'done') break
       }
       return outcome
@@ -105,16 +107,13 @@ export function pgBackRestFiles(command: readonly string[], stanza: string): Arc
 export function walGFiles(command: readonly string[]): ArchiveFiles {
   // With a higher concurrency, WAL-G leaves processes behind that fetch the following segments.
   const env = { WALG_DOWNLOAD_CONCURRENCY: '1' }
+  const lineReader = (onFile: OnFile) => (line: string) => {
+    const file = parseWalGLine(line)
+    if (file) onFile(file)
+  }
   return {
-    list: (_location, onFile, signal) =>
-      runTool(
-        [...command, 'st', 'ls', 'wal_005/'],
-        listingOptions(signal, (line) => {
-          const file = parseWalGLine(line)
-          if (file) onFile(file)
-        }),
-      ),
+    list: (_location, onFile, signal) => listFiles([...command, 'st', 'ls', 'wal_005/'], lineReader, onFile, signal),
     segment: (_location, { name, folder }, signal) =>
-      runTool([...command, 'wal-fetch', name, join(folder, name)], { limitMs: FILE_LIMIT_MS, signal, env }),
+      runTool([...command, 'wal-fetch', name, join(folder, name)], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal, env }),
   }
 }

@@ -1,23 +1,28 @@
+import { tablespacesOf } from '../../pg-tools/copy.ts'
 import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import type { Amount } from '../../cluster/reports/work-progress.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
-import { type Timeline, timelineHex, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
+import { historyFileName, type Timeline, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
 import { PUSH_NOW } from '../../pg-tools/archive-trial.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { prefetchOptions } from '../../pg-tools/prefetch.ts'
 import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
-import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
-import { parseRepository, printTest, type Repository, TEST_ANNOTATION } from '../core/repository.ts'
+import { parseRepository, TEST_ANNOTATION } from '../core/pgbackrest-repository.ts'
+import { printTest, type Repository } from '../core/repository.ts'
 import { restoreProcesses } from '../core/storage.ts'
 import { reflinkUnchangedFiles } from '../reflink.ts'
 import { pgBackRestFiles } from './archive-files.ts'
 import {
   type BackupSource,
   type BackupTool,
+  DONE,
+  loginEnvironment,
+  NOT_UNDERSTOOD,
+  PGBACKREST_QUIET,
   REPOSITORY_QUERY_LIMIT_MS,
   type RecoveryEnd,
   type RestoreOutcome,
@@ -42,39 +47,27 @@ const HISTORIES_AT_ONCE = 4
 const BUILT_IN_DATABASES = ['postgres', 'template0', 'template1']
 /** Matches a database in the JSON of `info --set`. Tablespaces have a `destination` before their name. */
 const DATABASE_REFERENCE = /\{"name":"((?:[^"\\]|\\.)*)","oid":(\d+)\}/g
-const DONE: ToolOutcome = { kind: 'done', output: '' }
 
 /**
  * The adapter for pgBackRest 2.41 or later. pgBackRest's own file, such as `/etc/pgbackrest.conf`, says where and how it stores backups.
- * @param target the number of the repository for new backups (`--repo`), or `undefined` for pgBackRest's default
+ * @param scheduledRepo the number of the repository for new backups (`--repo`), or `undefined` for pgBackRest's default
  * @param processes `backup.processes`
  */
 export function pgBackRest(
   command: readonly string[],
   stanza: string,
-  target?: number,
+  scheduledRepo?: number,
   processes?: number,
 ): BackupTool {
   const run = (words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
     runTool([...command, `--stanza=${stanza}`, ...words], options)
-  const quiet = ['--log-level-console=off', '--log-level-stderr=warn']
-  // Runs `repo-ls` or `repo-get` in the WAL archive of the present database, which the `Repository`, the parsed output of `info`, identifies.
-  // `onlyRepository` is set if a backup must be read from one particular repository, as while another is broken.
-  const runInArchive = (
-    { database, databaseId, backups }: Repository,
-    verb: string,
-    path: string,
-    signal: AbortSignal,
-  ) =>
-    run(
-      [
-        ...quiet,
-        ...repoOption(backups.at(-1)?.onlyRepository ?? target),
-        verb,
-        `archive/${stanza}/${database?.version}-${databaseId}${path}`,
-      ],
-      { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal },
-    )
+  const query = (words: readonly string[], signal: AbortSignal): Promise<ToolOutcome> =>
+    run([...PGBACKREST_QUIET, ...words], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
+  const queryArchive = (repository: Repository, verb: 'repo-ls' | 'repo-get', path: string, signal: AbortSignal) => {
+    const { database, databaseId, backups } = repository
+    const folder = `archive/${stanza}/${database?.version}-${databaseId}`
+    return query([...repoOption(backups.at(-1)?.onlyRepository ?? scheduledRepo), verb, folder + path], signal)
+  }
   // pgBackRest's default is one process. Its help names the `current` value only if its configuration has one, which then stands.
   const processOptions = async (signal: AbortSignal): Promise<readonly string[]> => {
     if (command.some((word) => word.startsWith('--process-max'))) return []
@@ -90,26 +83,22 @@ export function pgBackRest(
     archive: pgBackRestFiles(command, stanza),
     writers: pgBackRestWriters(command, stanza),
     async list(signal, major) {
-      const outcome = await run([...quiet, INFO_IO_TIMEOUT, '--output=json', 'info'], {
-        limitMs: REPOSITORY_QUERY_LIMIT_MS,
-        signal,
-      })
+      const outcome = await query([INFO_IO_TIMEOUT, '--output=json', 'info'], signal)
       if (outcome.kind === 'failed') return { kind: 'unknown', reason: outcome.reason }
       // From 2.53 on, warnings about the configuration come first on standard output, whatever the log levels are.
       const json = outcome.output.slice(outcome.output.search(/^\[/m))
-      const repository = parseRepository(json, major, target)
+      const repository = parseRepository(json, major, scheduledRepo)
       if (repository) return { kind: 'read', repository }
-      return { kind: 'unknown', reason: `its answer cannot be understood: ${inOneLine(outcome.output, 200)}` }
+      return { kind: 'unknown', reason: `${NOT_UNDERSTOOD}: ${inOneLine(outcome.output, 200)}` }
     },
-    /** Returns the text of each timeline history file in the archive, or the reason for a failure. */
     async histories(repository, _live, signal) {
-      const listed = await runInArchive(repository, 'repo-ls', '', signal)
+      const listed = await queryArchive(repository, 'repo-ls', '', signal)
       if (listed.kind === 'failed') return listed.reason
       const found = new Map<Timeline, string>()
       const names = listed.output.match(/^[0-9A-F]{8}\.history$/gm) ?? []
       const get = async (name: string): Promise<[string, ToolOutcome]> => [
         name,
-        await runInArchive(repository, 'repo-get', `/${name}`, signal),
+        await queryArchive(repository, 'repo-get', `/${name}`, signal),
       ]
       for (let at = 0; at < names.length; at += HISTORIES_AT_ONCE)
         for (const [name, read] of await Promise.all(names.slice(at, at + HISTORIES_AT_ONCE).map(get))) {
@@ -118,30 +107,29 @@ export function pgBackRest(
         }
       return found
     },
-    /** Archives the history files of the backups' timelines that the leader has in `pg_wal`, and that the archive lacks. */
     async completeHistories(repository, { dataDir, timeline: leaderTimeline }, signal) {
       const pathOf = (name: string): string => resolve(walFolder(dataDir), name)
       const names = [...new Set(repository.backups.flatMap(({ timeline }) => timeline ?? []))]
         // The history file of a later timeline than the leader's is not archived. It would make members follow a history that the cluster has left.
         .filter((timeline) => timeline <= leaderTimeline)
-        .map((timeline) => `${timelineHex(timeline)}.history`)
+        .map(historyFileName)
         .filter((name) => existsSync(pathOf(name)))
-      const listed = names.length === 0 ? DONE : await runInArchive(repository, 'repo-ls', '', signal)
+      const listed = names.length === 0 ? DONE : await queryArchive(repository, 'repo-ls', '', signal)
       if (listed.kind === 'failed') return listed
       for (const name of names.filter((one) => !listed.output.includes(one))) {
-        const pushed = await run([...quiet, ...PUSH_NOW, pathOf(name)], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
+        const pushed = await query([...PUSH_NOW, pathOf(name)], signal)
         if (pushed.kind === 'failed') return pushed
       }
       return DONE
     },
     createStanza: async (source, signal, how = 'create') =>
-      run([...quiet, ...serverOptions(source), `stanza-${how}`], {
+      run([...PGBACKREST_QUIET, ...serverOptions(source), `stanza-${how}`], {
         limitMs: 2 * REPOSITORY_QUERY_LIMIT_MS,
         signal,
-        env: { ...password(source), ...(await sessionEnvironmentOf(source.dataDir)) },
+        env: await loginEnvironment(source),
       }),
     async backup(type, source, signal, onAmount = () => {}) {
-      const words = [...repoOption(target), `--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
+      const words = [...repoOption(scheduledRepo), `--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
       const read = backupLogReader(onAmount)
       const levels = ['--log-level-console=detail', '--log-level-stderr=warn']
       const outcome = await run([...levels, ...serverOptions(source), ...words], {
@@ -152,24 +140,22 @@ export function pgBackRest(
         },
         limitMs: TRANSFER_LIMIT_MS,
         signal,
-        env: { ...password(source), ...(await sessionEnvironmentOf(source.dataDir)) },
+        env: await loginEnvironment(source),
         inBackground: true,
       })
       const needsRepositoryHost =
         outcome.kind === 'failed' && outcome.reason.includes('must be run on the repository host')
-      // `elsewhere`: the backups of this cluster have to be started on a dedicated repository host.
       return needsRepositoryHost ? { kind: 'elsewhere' } : outcome
     },
     fetch: (backup, into, signal) =>
-      run([...quiet, `--pg1-path=${into}`, ...setOptions(backup), 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),
+      run([...PGBACKREST_QUIET, `--pg1-path=${into}`, ...setOptions(backup), 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),
     async restore({ into, backup, until, timeline, databases = [], liveDir, isTest }, signal) {
       const selection = await selectDatabases(databases, () =>
-        run([...quiet, ...setOptions(backup), '--output=json', 'info'], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal }),
+        query([...setOptions(backup), '--output=json', 'info'], signal),
       )
       if (typeof selection === 'string') return { kind: 'failed', reason: selection }
       const isDelta =
         liveDir !== undefined && (await reflinkUnchangedFiles(liveDir, into, (backup.stopMs ?? 0) + 1000, signal))
-      // This restore_command makes recovery fail if the repository fails, instead of ending early. It ends the archive at `gapAt`, a known gap.
       const restoreCommand = strictRestoreCommand(
         'pgbackrest',
         [...command, ...repoOption(backup.onlyRepository), `--pg1-path=${into}`],
@@ -181,9 +167,9 @@ export function pgBackRest(
       )
       const outcome = await run(
         [
-          ...quiet,
+          ...PGBACKREST_QUIET,
           `--pg1-path=${into}`,
-          `--tablespace-map-all=${into}.tablespaces`,
+          `--tablespace-map-all=${tablespacesOf(into)}`,
           ...setOptions(backup),
           ...selection,
           ...(await processOptions(signal)),
@@ -200,10 +186,7 @@ export function pgBackRest(
       return refusalIn(outcome, backup)
     },
     recordTest: (backup, test, signal) =>
-      run([...quiet, ...setOptions(backup), `--annotation=${TEST_ANNOTATION}=${printTest(test)}`, 'annotate'], {
-        limitMs: REPOSITORY_QUERY_LIMIT_MS,
-        signal,
-      }),
+      query([...setOptions(backup), `--annotation=${TEST_ANNOTATION}=${printTest(test)}`, 'annotate'], signal),
   }
 }
 
@@ -247,11 +230,6 @@ async function selectDatabases(
 function serverOptions({ dataDir, port, socketDir, user }: BackupSource): readonly string[] {
   const socket = socketDir === null ? [] : [`--pg1-socket-path=${socketDir}`]
   return [`--pg1-path=${dataDir}`, `--pg1-port=${port}`, `--pg1-user=${user}`, ...socket]
-}
-
-/** The password goes into the environment, because other users can read the arguments of a process. */
-function password({ password }: BackupSource): Readonly<Record<string, string>> {
-  return password === null ? {} : { PGPASSWORD: password }
 }
 
 function recoveryOptions(until: RecoveryEnd): readonly string[] {

@@ -1,3 +1,4 @@
+import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import type { Amount } from '../../cluster/reports/work-progress.ts'
 import type { BackupToolName, Retention } from '../../cluster/settings/backup-plan.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
@@ -108,3 +109,12 @@ export interface BackupTool {
 export const REPOSITORY_QUERY_LIMIT_MS = 60_000
 /** The time limit for making or restoring a backup. */
 export const TRANSFER_LIMIT_MS = 7 * 86_400_000
+export const DONE: ToolOutcome = { kind: 'done', output: '' }
+export const NOT_UNDERSTOOD = 'its answer cannot be understood'
+/** With these options pgBackRest prints only its result, and its errors on stderr. */
+export const PGBACKREST_QUIET = ['--log-level-console=off', '--log-level-stderr=warn'] as const
+
+/** The password goes into the environment, because other users can read the arguments of a process. */
+export async function loginEnvironment({ dataDir, password }: BackupSource): Promise<Readonly<Record<string, string>>> {
+  return { ...(password !== null && { PGPASSWORD: password }), ...(await sessionEnvironmentOf(dataDir)) }
+}

@@ -23,6 +23,20 @@ test('an archive that cannot be read is not mistaken for one with a single timel
   assert.equal(found, 'ERROR: access denied')
 })
 
+test('backups that cannot be read are no empty repository, unlike those of WAL-E, which have no details', async (t) => {
+  const list = (names: string, error: string) => {
+    const script = `case "$0 $*" in "backup-list --json") echo '${names}';; *) echo "ERROR: ${error}" >&2; exit 1;; esac`
+    return new WalG(['sh', '-c', script], 'orders').list(t.signal)
+  }
+  const names = '[{"backup_name":"base_000000010000000000000002"}]'
+  assert.deepEqual(await list(names, 'access denied'), { kind: 'unknown', reason: 'ERROR: access denied' })
+  assert.equal((await list('name modified', 'access denied')).kind, 'unknown')
+  assert.deepEqual(await list(names, "object 'metadata.json' not found in storage"), {
+    kind: 'read',
+    repository: { backups: [], database: null, problem: null, isShared: false },
+  })
+})
+
 test('a restore creates pg_wal if the backup lacks it, because WAL-G leaves out a pg_wal that is a symbolic link', async (t) => {
   const into = await mkdtemp(join(tmpdir(), 'matriarch-wal-g-'))
   t.after(() => rm(into, { recursive: true }))

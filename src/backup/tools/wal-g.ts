@@ -2,15 +2,15 @@ import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Amount } from '../../cluster/reports/work-progress.ts'
 import type { Retention } from '../../cluster/settings/backup-plan.ts'
-import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
-import { type Timeline, timelineHex, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
+import { historyFileName, type Timeline, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
 import { appendFile, writeFile } from '../../files/write.ts'
 import { newestHistoryFile, walFolder } from '../../pg-tools/history-files.ts'
 import { whileCountingReads } from '../../pg-tools/measuring.ts'
 import { readArchived } from '../../pg-tools/read-archived.ts'
 import { printSettings, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
-import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { type Backup, type BackupType, printTest, type Repository } from '../core/repository.ts'
 import type { Histories } from '../core/timelines.ts'
@@ -19,12 +19,16 @@ import {
   hasTablespaces,
   oldestToKeep,
   parseWalGRepository,
+  type TestResults,
   type WalGRepository,
 } from '../core/wal-g-repository.ts'
 import { type ArchiveFiles, walGFiles } from './archive-files.ts'
 import {
   type BackupSource,
   type BackupTool,
+  DONE,
+  loginEnvironment,
+  NOT_UNDERSTOOD,
   REPOSITORY_QUERY_LIMIT_MS,
   type RecoveryEnd,
   type RepositoryOutcome,
@@ -38,6 +42,7 @@ import { type WriterFiles, walGWriters } from './writer-files.ts'
 /** WAL-G cannot add a note to a finished backup, so the results of restore tests are stored in this file of the repository. */
 const TESTS_FILE = 'matriarch-tests.json'
 const TESTS_MAX = 200
+const NO_SUCH_FILE = /not found in storage/
 /** The search for history files looks this many timelines ahead, because a promotion can skip timeline numbers. */
 const TIMELINES_AHEAD = 3
 /**
@@ -73,20 +78,17 @@ export class WalG implements BackupTool {
     const outcome = await this.#listWithDetails(signal)
     if (outcome.kind === 'failed') return { kind: 'unknown', reason: outcome.reason }
     const repository = parseWalGRepository(outcome.output, await this.#readTestResults(signal))
-    return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: 'its answer cannot be understood' }
+    return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: NOT_UNDERSTOOD }
   }
 
-  /**
-   * Fetches the history files by name, because a listing would include every WAL segment. `live` is the running cluster's timeline, if known. A
-   * returned text says why the files could not be read.
-   */
+  /** Fetches the history files by name, because a listing would include every WAL segment. */
   async histories({ backups }: Repository, live: Timeline | null, signal: AbortSignal): Promise<Histories | string> {
     const restore = strictRestoreCommand(this.name, this.#command, this.stanza)
     const used = backups.map(({ timeline }) => timeline ?? 1)
     const found = new Map<Timeline, string>()
     let last = Math.max(live ?? 0, ...used)
     for (let id = Math.min(...used); id <= last + TIMELINES_AHEAD; id++) {
-      const read = await readArchived(restore, `${timelineHex(timelineOf(id))}.history`, null, signal)
+      const read = await readArchived(restore, historyFileName(timelineOf(id)), null, signal)
       if (read.kind === 'failed') return read.reason
       // The output is empty if the archive lacks the file.
       if (read.output === '') continue
@@ -104,7 +106,7 @@ export class WalG implements BackupTool {
   ): Promise<ToolOutcome> {
     const base = type === 'full' ? null : await this.#deltaBase(source, signal)
     const words = base ? [`--delta-from-name=${base.label}`, `--walg-delta-max-steps=${DELTAS_MAX}`] : ['--full']
-    const env = { ...login(source), ...(await sessionEnvironmentOf(source.dataDir)) }
+    const env = { ...serverVariables(source), ...(await loginEnvironment(source)) }
     // WAL-G prints no progress, so its reads are counted. There is no total, because how much a delta has to read is not known beforehand.
     const onRead = (doneBytes: number): void => onAmount?.({ doneBytes, totalBytes: null })
     return whileCountingReads(onRead, (onStarted) =>
@@ -118,7 +120,7 @@ export class WalG implements BackupTool {
     const oldest = oldestToKeep(read.repository, retention, nowMs)
     return oldest
       ? this.#transfer(['delete', 'before', oldest.label, '--confirm'], { signal })
-      : { kind: 'done', output: '' }
+      : DONE
   }
 
   async fetch({ label }: WhichBackup, into: string, signal: AbortSignal, isTest = false): Promise<ToolOutcome> {
@@ -143,9 +145,8 @@ export class WalG implements BackupTool {
     const settings = {
       ...WITHOUT_REPLICA_SETTINGS,
       archive_mode: 'off',
-      // If the archive has a known gap after this backup, recovery is told that it ends at that segment (`gapAt`).
       restore_command: strictRestoreCommand(this.name, this.#command, this.stanza, { stopBefore: backup.gapAt }),
-      ...target(until),
+      ...recoveryTarget(until),
       ...(timeline === undefined ? {} : { recovery_target_timeline: String(timeline) }),
     }
     const lines = `\n# Recovery settings generated by Matriarch\n${printSettings(settings)}`
@@ -172,25 +173,30 @@ export class WalG implements BackupTool {
    * stop all backups and restores, so the other backups are then read one by one.
    */
   async #listWithDetails(signal: AbortSignal): Promise<ToolOutcome> {
-    const names = await this.#ask(['backup-list', '--json'], signal)
-    if (names.kind === 'failed') return names
+    const listed = await this.#ask(['backup-list', '--json'], signal)
+    if (listed.kind === 'failed') return listed
     const all = await this.#ask(['backup-list', '--json', '--detail'], signal)
     if (all.kind === 'done') return all
+    const names = backupNames(listed.output)
+    if (names === null) return all
     const limited = AbortSignal.any([signal, AbortSignal.timeout(5 * REPOSITORY_QUERY_LIMIT_MS)])
     const entries: string[] = []
-    for (const name of backupNames(names.output)) {
+    let failure: ToolOutcome | null = null
+    for (const name of names) {
       const one = await this.#ask(['st', 'cat', `basebackups_005/${name}/metadata.json`], limited)
       // The entry is edited as text, because the system identifier would lose digits as a number.
       if (one.kind === 'done') entries.push(one.output.replace('{', `{"backup_name":"${name}",`))
+      else if (!NO_SUCH_FILE.test(one.reason)) failure = one
     }
-    return limited.aborted ? all : { kind: 'done', output: `[${entries.join()}]` }
+    if (limited.aborted) return all
+    // A storage that has stopped answering must not pass for one without backups.
+    return failure && entries.length === 0 ? failure : { kind: 'done', output: `[${entries.join()}]` }
   }
 
-  /** Reads the results of the restore tests. A missing or damaged file only costs one more restore test. */
-  async #readTestResults(signal: AbortSignal): Promise<JsonObject> {
+  /** A missing or damaged file only costs one more restore test. */
+  async #readTestResults(signal: AbortSignal): Promise<TestResults> {
     const outcome = await this.#ask(['st', 'cat', TESTS_FILE], signal)
-    const document = outcome.kind === 'done' ? parseJson(outcome.output) : null
-    return isObject(document) ? document : {}
+    return outcome.kind === 'done' ? s.readFields(s.mapOf(s.text), parseJson(outcome.output)) : {}
   }
 
   /**
@@ -216,19 +222,16 @@ export class WalG implements BackupTool {
   }
 }
 
-/** The login goes into the environment, which other users cannot read. */
-function login({ port, socketDir, user, password }: BackupSource): Readonly<Record<string, string>> {
+function serverVariables({ port, socketDir, user }: BackupSource): Readonly<Record<string, string>> {
   return {
     PGPORT: port,
     PGUSER: user,
     PGDATABASE: 'postgres',
     ...(socketDir === null ? {} : { PGHOST: socketDir }),
-    ...(password === null ? {} : { PGPASSWORD: password }),
   }
 }
 
-/** The recovery target settings. `newest` replays the whole archive, and `consistent` only as much as the backup needs. */
-function target(until: RecoveryEnd): Readonly<Record<string, string>> {
+function recoveryTarget(until: RecoveryEnd): Readonly<Record<string, string>> {
   if (until.kind === 'newest') return {}
   if (until.kind === 'position') return { recovery_target_lsn: printLsn(until.lsn), recovery_target_action: 'promote' }
   if (until.kind === 'name') return { recovery_target_name: until.name, recovery_target_action: 'promote' }

@@ -1,3 +1,4 @@
+import { PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS } from './port.ts'
 import { join } from 'node:path'
 import { writeFile } from '../../files/write.ts'
 import { PUSH_NOW } from '../../pg-tools/archive-trial.ts'
@@ -18,7 +19,6 @@ export interface WriterFiles {
   add(id: string, signal: AbortSignal): Promise<ToolOutcome>
 }
 
-const LIMIT_MS = 60_000
 const FILE_PREFIX = 'matriarch-writer-'
 const IDS = new RegExp(`(?<=${FILE_PREFIX})[-0-9a-f]{36}`, 'g')
 /**
@@ -31,7 +31,7 @@ function writerFiles(listCommand: readonly string[], add: WriterFiles['add']): W
   return {
     listCommand,
     async list(signal) {
-      const outcome = await runTool(listCommand, { limitMs: LIMIT_MS, signal })
+      const outcome = await runTool(listCommand, { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
       return outcome.kind === 'failed' ? outcome.reason : (outcome.output.match(IDS) ?? [])
     },
     add,
@@ -43,11 +43,11 @@ function writerFiles(listCommand: readonly string[], add: WriterFiles['add']): W
  * that writes a file into the repository.
  */
 export function pgBackRestWriters(command: readonly string[], stanza: string): WriterFiles {
-  const argv = [...command, `--stanza=${stanza}`, '--log-level-console=off', '--log-level-stderr=warn']
+  const argv = [...command, `--stanza=${stanza}`, ...PGBACKREST_QUIET]
   return writerFiles(['sh', '-c', LIST_VERSIONS, `archive/${stanza}`, ...argv], (id, signal) =>
     withSocketFolder(async (folder) => {
       await writeFile(join(folder, FILE_PREFIX + id), `${id}\n`)
-      return runTool([...argv, ...PUSH_NOW, join(folder, FILE_PREFIX + id)], { limitMs: LIMIT_MS, signal })
+      return runTool([...argv, ...PUSH_NOW, join(folder, FILE_PREFIX + id)], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
     }),
   )
 }
@@ -55,6 +55,6 @@ export function pgBackRestWriters(command: readonly string[], stanza: string): W
 export function walGWriters(command: readonly string[]): WriterFiles {
   const put = [...command, 'st', 'put', '--force', '--no-compress', '--no-encrypt', '--read-stdin']
   return writerFiles([...command, 'st', 'ls'], (id, signal) =>
-    runTool([...put, FILE_PREFIX + id], { limitMs: LIMIT_MS, signal, input: `${id}\n` }),
+    runTool([...put, FILE_PREFIX + id], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal, input: `${id}\n` }),
   )
 }
