@@ -29,8 +29,8 @@ const CACHED_SEGMENTS_MAX = 1000
  * archived files, because they never change.
  */
 export class ArchiveReader {
-  /** `listed` describes the listing for which the history files were fetched. They are fetched again when it changes. */
-  #histories: { readonly listed: string; readonly texts: Histories } | null = null
+  /** The history files are fetched again when the listing changes. */
+  #histories: { readonly listingKey: string; readonly texts: Histories } | null = null
   /** The time of the last commit in each segment that was read, or `null` if the segment has none. */
   readonly #lastCommitTimes = new Map<string, number | null>()
 
@@ -49,11 +49,11 @@ export class ArchiveReader {
     const listing = new ArchiveListing(segmentBytes)
     const outcome = await tool.archive.list(repository, (file) => listing.add(file), signal)
     if (outcome.kind === 'failed') return `the WAL archive cannot be listed: ${outcome.reason}`
-    const listed = JSON.stringify([repository.database, repository.backups[0]?.timeline, live, listing.historyFiles])
-    if (this.#histories?.listed !== listed) {
+    const listingKey = JSON.stringify([repository.database, repository.backups[0]?.timeline, live, listing.historyFiles])
+    if (this.#histories?.listingKey !== listingKey) {
       const texts = await tool.histories(repository, live, signal)
       if (typeof texts === 'string') return `the timelines of the archive cannot be read: ${texts}`
-      this.#histories = { listed, texts }
+      this.#histories = { listingKey, texts }
     }
     return { segmentBytes, runs: listing.runs, histories: this.#histories.texts }
   }

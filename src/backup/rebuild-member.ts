@@ -2,13 +2,13 @@
  * The file operations that restore a member's empty data directory from the repository, when the cluster's own data are lost.
  */
 import { existsSync } from 'node:fs'
-import { readdir, readFile, stat } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { readdir, readFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { writeFile } from '../files/write.ts'
-import { type CopyServer, removeTree, signalCopy, stopCopy } from '../pg-tools/copy.ts'
-import { walFolder } from '../pg-tools/history-files.ts'
+import { type CopyServer, signalCopy, stopCopy } from '../pg-tools/copy.ts'
 import { removeCopy } from './make-copy.ts'
-import { queueHistoryForArchiving } from './swap.ts'
+import { prepareRestoredWal } from './restored-wal.ts'
+import { isMountPoint } from './swap.ts'
 
 /** The data is restored beside the data directory and renamed last, so that an agent never finds half of it. */
 export function recoveryStagingDir(dataDir: string): string {
@@ -23,8 +23,7 @@ export async function restoreTargetObstacle(dataDir: string): Promise<string | n
   if (typeof names === 'string' || names === null) return names
   if (names.length > 0)
     return `${dataDir} is not empty. If it holds the cluster's data, or an earlier run has restored it, start the agent. Otherwise move it away`
-  const [own, above] = await Promise.all([stat(dataDir), stat(dirname(dataDir))])
-  return own.dev === above.dev ? null : `${dataDir} is a mount point: set postgresql.data_dir to a directory in it`
+  return (await isMountPoint(dataDir)) ? `${dataDir} is a mount point: set postgresql.data_dir to a directory in it` : null
 }
 
 /** The leftovers of an interrupted run can be deleted, because they came from the repository and no client has written to them. */
@@ -53,7 +52,6 @@ export async function saveClusterSettings(copyDir: string): Promise<(nowMs: numb
   )
   return async (nowMs) => {
     for (const { path, text } of files) await writeFile(path, text, { encoding: 'latin1', flush: true })
-    await removeTree(join(walFolder(copyDir), '.wal-g'))
-    await queueHistoryForArchiving(copyDir, nowMs)
+    await prepareRestoredWal(copyDir, nowMs)
   }
 }

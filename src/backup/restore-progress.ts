@@ -1,4 +1,5 @@
 /* A restore and its WAL replay can take hours. These wrappers run them, and measure their progress meanwhile. */
+import { SEGMENT_NAME } from '../cluster/wal/wal-segment.ts'
 import { createReadStream } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -17,8 +18,8 @@ export interface ProgressContext {
   readonly onProgress: ReportProgress
 }
 
-const SEGMENT = /^[0-9A-F]{24}$/
-const RESTORED_SEGMENT = /restored log file "[0-9A-F]{24}"/g
+/** Matches PostgreSQL's log line for a segment from the archive. */
+export const RESTORED_SEGMENT = /restored log file "([0-9A-F]{24})"/g
 
 /** Restores a backup, and reports progress by the size of the restored files, which works with every backup tool. */
 export function restoreWithProgress(
@@ -59,7 +60,7 @@ export function recoverWithProgress(
 /** @throws while pg_wal has no segment */
 async function segmentSize(dataDir: string): Promise<number> {
   const wal = join(dataDir, 'pg_wal')
-  const name = (await readdir(wal)).find((one) => SEGMENT.test(one))
+  const name = (await readdir(wal)).find((one) => SEGMENT_NAME.test(one))
   if (name === undefined) throw new Error('no WAL segment yet')
   return (await stat(join(wal, name))).size
 }

@@ -20,7 +20,7 @@ import { runTool } from '../pg-tools/tool.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
 import type { ReplayGoal } from './core/window.ts'
-import { type ProgressContext, recoverWithProgress, restoreWithProgress } from './restore-progress.ts'
+import { type ProgressContext, RESTORED_SEGMENT, recoverWithProgress, restoreWithProgress } from './restore-progress.ts'
 import type { BackupSource, BackupTool, RestoreRequest } from './tools/port.ts'
 
 export interface TestRestore {
@@ -41,8 +41,8 @@ export type TestOutcome =
   | { readonly kind: 'bad'; readonly reason: string }
   | { readonly kind: 'not made'; readonly reason: string }
 
-const DAY_MS = 86_400_000
-const RESTORED_SEGMENT = /restored log file "([0-9A-F]{24})"/g
+const AMCHECK_LIMIT_MS = 86_400_000
+const CANCELLED: TestOutcome = { kind: 'not made', reason: 'cancelled' }
 
 /**
  * Restores a backup beside the data of this member, replays the archive, checks the tables and indexes with `pg_amcheck` (from PostgreSQL 14 on), and
@@ -70,7 +70,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
       { into: dataDir, backup, isTest: true, ...recoveryTo(goal, backup) },
       progressContext,
     )
-    if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
+    if (signal.aborted) return CANCELLED
     if (restored.kind === 'refused') return { kind: 'not made', reason: restored.reason }
     if (restored.kind === 'failed') return { kind: 'bad', reason: restored.reason }
     // If this member has a tablespace that is newer than the backup, the copy would replay its creation, and could write into the member's folder.
@@ -91,9 +91,9 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
       try {
         const recoveryFailure = await recoverWithProgress(place, progressContext)
         const earlyEnd = goal && (await detectEarlyEnd(place, goal, recoveryFailure))
-        if (earlyEnd) return signal.aborted ? { kind: 'not made', reason: 'cancelled' } : earlyEnd
+        if (earlyEnd) return signal.aborted ? CANCELLED : earlyEnd
         const failure = recoveryFailure ?? (await runAmcheck(place, source.user, major, progressContext))
-        if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
+        if (signal.aborted) return CANCELLED
         if (failure?.includes('No space left on device')) return { kind: 'not made', reason: failure }
         return failure === null ? { kind: 'good' } : { kind: 'bad', reason: failure }
       } finally {
@@ -115,7 +115,7 @@ function recoveryTo(goal: ReplayGoal | null, backup: Backup): Pick<RestoreReques
 
 /**
  * Detects a replay that ended too early, and returns the outcome of the test then; `null`: the log shows no such end. PostgreSQL treats a damaged
- * record as the end of the WAL. Before version 13 it then ends recovery without an error, although it has not reached the recovery target.
+ * record as the end of the WAL.
  */
 async function detectEarlyEnd(
   { logFile }: CopyServer,
@@ -148,6 +148,6 @@ async function runAmcheck(
   if (major < AMCHECK_SINCE) return null
   const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', user, '--all', '--install-missing']
   const env = await sessionEnvironmentOf(place.dataDir)
-  const outcome = await runTool(argv, { limitMs: DAY_MS, signal, env, inBackground: true })
+  const outcome = await runTool(argv, { limitMs: AMCHECK_LIMIT_MS, signal, env, inBackground: true })
   return outcome.kind === 'done' ? null : outcome.reason
 }

@@ -32,7 +32,7 @@ export const ARCHIVE_GUARD = /^sh (\/[\w./@+-]+\/archive-guard) && /
  * @param forkedAbove all timelines of the copy will be above this one; 0: it continues the timeline of its source
  */
 export function markAsCopy(dataDir: string, forkedAbove: number): Promise<void> {
-  return write(dataDir, { id: randomUUID(), forkedAbove })
+  return writeMark(dataDir, { id: randomUUID(), forkedAbove })
 }
 
 /**
@@ -50,7 +50,7 @@ export async function markNewCluster(
   if (!ARCHIVE_GUARD.test(command)) return
   if (origin === 'initdb' && command.includes(' wal-push ')) await markAsCopy(dataDir, 0)
   if (origin === 'standby' && parameters['archive_mode'] !== 'always')
-    await write(dataDir, { id: randomUUID(), forkedAbove: 0, isStandby: true })
+    await writeMark(dataDir, { id: randomUUID(), forkedAbove: 0, isStandby: true })
 }
 
 /**
@@ -90,7 +90,7 @@ export function recordRepositoryRefusal(dataDir: string, isRefused: boolean): Pr
 export async function carryMarkToUpgradedData(oldDataDir: string, newDataDir: string): Promise<void> {
   const mark = await readCopyMark(oldDataDir)
   const refused = existsSync(join(oldDataDir, REFUSED)) ? { upgradedRefusedMs: Date.now() } : {}
-  if (mark) await write(newDataDir, { id: mark.id, forkedAbove: 0, ...refused })
+  if (mark) await writeMark(newDataDir, { id: mark.id, forkedAbove: 0, ...refused })
 }
 
 /** Returns the timelines that this data has been on, and the time at which the last one began, which is `null` for timeline 1. */
@@ -104,7 +104,7 @@ export async function readLineage(
   return { timelines: [...earlier, Number.parseInt(name, 16)], promotedMs: (await stat(path)).mtimeMs }
 }
 
-function write(dataDir: string, { id, forkedAbove, isStandby, upgradedRefusedMs }: CopyMark): Promise<void> {
+function writeMark(dataDir: string, { id, forkedAbove, isStandby, upgradedRefusedMs }: CopyMark): Promise<void> {
   const more = `${isStandby ? ' standby' : ''}${upgradedRefusedMs ? ` refused=${upgradedRefusedMs}` : ''}`
   return writeFile(join(dataDir, COPY_MARK), `${id} ${forkedAbove}${more}\n`, { mode: 0o600, flush: true })
 }

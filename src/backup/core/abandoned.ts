@@ -35,16 +35,16 @@ export function harmfulWalIn({ runs, histories, segmentBytes }: WalArchive, curr
   if (later !== undefined) return `it has timeline ${later}, and the cluster is on timeline ${current.timeline}`
   const own = switchesByNewTimeline(current.timeline, current.history)
   for (const [last, history] of histories)
-    for (const [begun, theirs] of switchesByNewTimeline(last, history)) {
-      const ours = own.get(begun)
+    for (const [next, theirs] of switchesByNewTimeline(last, history)) {
+      const ours = own.get(next)
       if (ours && (ours.timeline !== theirs.timeline || ours.switchpoint !== theirs.switchpoint))
-        return `its timeline ${begun} is not the cluster's timeline ${begun}`
+        return `its timeline ${next} is not the cluster's timeline ${next}`
     }
-  for (const [begun, { timeline, switchpoint, reason }] of own) {
+  for (const [next, { timeline, switchpoint, reason }] of own) {
     // After a recovery from this repository, the cluster may not have archived its new timeline yet.
-    if (archived.includes(begun) || readPitr(reason)) continue
+    if (archived.includes(next) || readPitr(reason)) continue
     if (runs.get(timeline)?.some(({ last }) => last * segmentBytes >= switchpoint))
-      return `its timeline ${timeline} goes on after the cluster left it for timeline ${begun}`
+      return `its timeline ${timeline} goes on after the cluster left it for timeline ${next}`
   }
   return null
 }

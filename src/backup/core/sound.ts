@@ -38,8 +38,8 @@ export function soundBackups(backups: readonly Backup[]): readonly Backup[] {
   const isLastSound = new Map<boolean, boolean>()
   return backups.filter((backup) => {
     const { test, type, isInOtherRepository = false } = backup
-    const inherited = type === 'full' || (isLastSound.get(isInOtherRepository) ?? true)
-    const isSound = test && damagedSegment(backup) === null ? test.problem === null : inherited
+    const isBaseSound = type === 'full' || (isLastSound.get(isInOtherRepository) ?? true)
+    const isSound = test && damagedSegment(backup) === null ? test.problem === null : isBaseSound
     isLastSound.set(isInOtherRepository, isSound)
     return isSound
   })

@@ -60,13 +60,12 @@ export function timelineAt(facts: TimelineFacts, atMs: number): Timeline | strin
     const switches = switchesOf(facts, candidate)
     // A timeline without a history file has no known ancestors, so it serves only times after one of its backups.
     if (switches.length === 0 && !hasBackupBy(facts, candidate, atMs)) continue
-    // Each line of a history says why a timeline was left. `begun` is the timeline that began there.
     const steps = switches.map(({ reason }, i) => {
-      const begun = switches[i + 1]?.timeline ?? candidate
-      return { begun, verdict: canServeTime(facts, begun, reason, atMs) }
+      const next = switches[i + 1]?.timeline ?? candidate
+      return { next, verdict: canServeTime(facts, next, reason, atMs) }
     })
     if (steps.some(({ verdict }) => verdict === 'no')) continue
-    const unsureTimeline = steps.find(({ verdict }) => verdict === 'unknown')?.begun
+    const unsureTimeline = steps.find(({ verdict }) => verdict === 'unknown')?.next
     if (unsureTimeline === undefined) return candidate
     const before = known.find((one) => one < unsureTimeline) ?? unsureTimeline - 1
     return `timeline ${unsureTimeline} began with a recovery to an earlier state, and it is unknown whether the cluster ran on it at that moment. Choose: --timeline ${candidate} for the data after that recovery, or --timeline ${before} for those that it left behind`
@@ -75,22 +74,22 @@ export function timelineAt(facts: TimelineFacts, atMs: number): Timeline | strin
 }
 
 /**
- * Whether the timeline `begun` can serve the time `atMs`. One that began with a failover always can. One that began with a PITR can only if that PITR
+ * Whether the timeline `next` can serve the time `atMs`. One that began with a failover always can. One that began with a PITR can only if that PITR
  * was made by then.
  * @param reason from the history file. For a PITR it may give the time of the first discarded commit (`forkMs`), and when the restored server went
  * into service (`sinceMs`)
  */
-function canServeTime(facts: TimelineFacts, begun: Timeline, reason: string, atMs: number): 'yes' | 'no' | 'unknown' {
+function canServeTime(facts: TimelineFacts, next: Timeline, reason: string, atMs: number): 'yes' | 'no' | 'unknown' {
   const pitr = readPitr(reason)
   if (!pitr) return 'yes'
   const { forkMs, sinceMs } = pitr
   if ((sinceMs ?? forkMs ?? 0) > atMs) return 'no'
-  // The cluster is on an earlier timeline than `begun`. So either the restore was rolled back, or a copy of the cluster has archived `begun`.
-  if (facts.live !== null && facts.live < begun) return 'unknown'
+  // The cluster is on an earlier timeline than `next`. So either the restore was rolled back, or a copy of the cluster has archived `next`.
+  if (facts.live !== null && facts.live < next) return 'unknown'
   // The PITR was made by `atMs` if its own time says so, if the newest state is wanted, or if a backup had ended on its timeline by then.
-  if (sinceMs !== null || atMs === Number.POSITIVE_INFINITY || hasBackupBy(facts, begun, atMs)) return 'yes'
+  if (sinceMs !== null || atMs === Number.POSITIVE_INFINITY || hasBackupBy(facts, next, atMs)) return 'yes'
   // A backup that ended on an earlier timeline at or after `atMs` shows that the PITR came later.
-  const isOlderStillUsed = facts.backups.some(({ timeline, stopMs }) => (timeline ?? begun) < begun && stopMs >= atMs)
+  const isOlderStillUsed = facts.backups.some(({ timeline, stopMs }) => (timeline ?? next) < next && stopMs >= atMs)
   return isOlderStillUsed ? 'no' : 'unknown'
 }
 

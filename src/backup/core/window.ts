@@ -11,7 +11,7 @@
 import { type Lsn, lsn } from '../../cluster/wal/lsn.ts'
 import { readPitr } from '../../cluster/wal/pitr-reason.ts'
 import type { RecoveryWindow, WindowGap, WindowInterval } from '../../cluster/wal/recovery-window.ts'
-import { type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { historyFileName, type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { segmentName, segmentNumber } from '../../cluster/wal/wal-segment.ts'
 import type { Backup } from './repository.ts'
 import { damagedSegments, soundBackups } from './sound.ts'
@@ -59,44 +59,44 @@ class RecoveryPath {
   /** The newest segment that is known to have been finished. */
   readonly #lastFinished: number
   /** Each timeline of the history, oldest first, with the number of its first segment and the LSN at which it was left. */
-  readonly #legs: readonly { readonly timeline: Timeline; readonly first: number; readonly endLsn: number }[]
+  readonly #timelines: readonly { readonly timeline: Timeline; readonly first: number; readonly endLsn: number }[]
 
   constructor(archive: WalArchive, tip: Timeline, damaged: readonly string[]) {
     const switches = switchesOf(archive, tip)
     this.#segmentBytes = archive.segmentBytes
-    this.#legs = [...switches.map(({ timeline }) => timeline), tip].map((timeline, i) => ({
+    this.#timelines = [...switches.map(({ timeline }) => timeline), tip].map((timeline, i) => ({
       timeline,
       first: Math.floor((switches[i - 1]?.switchpoint ?? 0) / this.#segmentBytes),
       endLsn: switches[i]?.switchpoint ?? Number.POSITIVE_INFINITY,
     }))
-    const present = this.#legs.flatMap(({ timeline, first, endLsn }) =>
+    const archived = this.#timelines.flatMap(({ timeline, first, endLsn }) =>
       (archive.runs.get(timeline) ?? []).flatMap((run) =>
         within(run, first, Math.floor(endLsn / this.#segmentBytes) - 1),
       ),
     )
-    this.#lastFinished = Math.max(present.at(-1)?.last ?? -1, (this.#legs.at(-1)?.first ?? 0) - 1)
+    this.#lastFinished = Math.max(archived.at(-1)?.last ?? -1, (this.#timelines.at(-1)?.first ?? 0) - 1)
     // Each damaged segment splits its run in two, unless this history reads that segment from another timeline.
     this.runs = damaged.reduce((runs, name) => {
       const number = segmentNumber(name, this.#segmentBytes) ?? 0
       if (this.name(number) !== name) return runs
       return runs.flatMap((run) => [...within(run, 0, number - 1), ...within(run, number + 1, run.last)])
-    }, mergeRuns(present))
+    }, mergeRuns(archived))
   }
 
   /** The file name of the segment with this number, on the timeline that the recovery reads it from. */
   name(number: number): string {
-    const leg = this.#legs.findLast(({ first }) => first <= number)
-    return segmentName(leg ? timelineHex(leg.timeline) : '', number, this.#segmentBytes)
+    const part = this.#timelines.findLast(({ first }) => first <= number)
+    return segmentName(part ? timelineHex(part.timeline) : '', number, this.#segmentBytes)
   }
 
   firstOf(timeline: Timeline): number {
-    return this.#legs.find((leg) => leg.timeline === timeline)?.first ?? 0
+    return this.#timelines.find((part) => part.timeline === timeline)?.first ?? 0
   }
 
   /** Returns the backup's first and last segment, or `null` if the backup is on an abandoned branch or the tool does not report them. */
   segmentsOf({ timeline, start, stopLsn }: Backup): readonly [number, number] | null {
-    const leg = this.#legs.find((one) => one.timeline === timeline)
-    if (!leg || !start || stopLsn === null || stopLsn > leg.endLsn) return null
+    const part = this.#timelines.find((one) => one.timeline === timeline)
+    if (!part || !start || stopLsn === null || stopLsn > part.endLsn) return null
     return [Math.floor(start.lsn / this.#segmentBytes), Math.floor((stopLsn - 1) / this.#segmentBytes)]
   }
 
@@ -134,11 +134,11 @@ function newestTimeline(archive: WalArchive, upTo: number | null): Timeline | nu
 }
 
 /** Returns everything that can be restored, oldest first. Each time is reached along the timeline that `timelineAt` (timelines.ts) chooses for it. */
-export function spansOf(archive: WalArchive, all: readonly Backup[], present: PrimaryArchiveState): readonly Span[] {
+export function spansOf(archive: WalArchive, all: readonly Backup[], primary: PrimaryArchiveState): readonly Span[] {
   const spans: Span[] = []
-  let tip = newestTimeline(archive, present.timeline)
+  let tip = newestTimeline(archive, primary.timeline)
   // The newest span is `open` only if archiving works, and the archive has reached the primary's timeline.
-  const isLive = present.isArchiving && (present.timeline ?? tip) === tip
+  const isLive = primary.isArchiving && (primary.timeline ?? tip) === tip
   let ending: Ending = { end: isLive ? 'open' : 'stalled', missing: null }
   // Each round covers the time from one PITR of the cluster to the next, along the timeline that was the newest then.
   while (tip !== null) {
@@ -174,7 +174,7 @@ export function spansTo(
 
 /** The archive lacks the history file of `timeline`, so no recovery gets there from an earlier timeline. */
 function withoutHistory(timeline: Timeline): Ending {
-  return { end: 'gap', missing: `${timelineHex(timeline)}.history` }
+  return { end: 'gap', missing: historyFileName(timeline) }
 }
 
 /**
@@ -190,8 +190,9 @@ function spansAlong(
   const byRun = new Map<ArchivedRun | undefined, Backup[]>()
   for (const backup of backups) {
     const run = path.runOf(backup)
-    // This adds the backup to its run's list, or begins that list.
-    if (byRun.get(run)?.push(backup) === undefined) byRun.set(run, [backup])
+    const inRun = byRun.get(run) ?? []
+    inRun.push(backup)
+    byRun.set(run, inRun)
   }
   const bounds = backups.map((backup) => path.segmentsOf(backup))
   const [starts, stops] = [new Set(bounds.map((one) => one?.[0])), new Set(bounds.map((one) => one?.[1]))]

@@ -2,30 +2,12 @@
  * Lists the WAL archive and fetches single segments with pgBackRest or WAL-G, so that the agent can find gaps in the archive and compute the recovery
  * window.
  */
-import { DONE, NOT_UNDERSTOOD, PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS } from './port.ts'
+import { type ArchiveFiles, DONE, NOT_UNDERSTOOD, PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS } from './port.ts'
 import { join } from 'node:path'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
-import type { Repository } from '../core/repository.ts'
 import type { ArchivedFile } from '../core/wal-archive.ts'
 
-/** `walFolders` names the folders that hold the cluster's WAL in pgBackRest's repositories. WAL-G does not need it. */
-type WalLocation = Pick<Repository, 'walFolders'>
-
 type OnFile = (file: ArchivedFile) => void
-
-/** Reads the WAL archive of a repository. Nothing here writes to it. */
-export interface ArchiveFiles {
-  list(location: WalLocation, onFile: OnFile, signal: AbortSignal): Promise<ToolOutcome>
-  /**
-   * Fetches the segment `name` into `folder`.
-   * @param dataDir the data directory of a member on this host, without which pgBackRest delivers no segment
-   */
-  segment(
-    location: WalLocation,
-    request: { readonly name: string; readonly folder: string; readonly dataDir: string | null },
-    signal: AbortSignal,
-  ): Promise<ToolOutcome>
-}
 
 const LIST_LIMIT_MS = 300_000
 /** Matches a file in the JSON of `pgbackrest repo-ls`. The groups are its name, its size and its time in seconds. */

@@ -6,8 +6,7 @@ import type { ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Backup, BackupType, Repository } from '../core/repository.ts'
 import type { RecoveryPoint } from '../core/restorable.ts'
 import type { Histories } from '../core/timelines.ts'
-import type { ArchiveFiles } from './archive-files.ts'
-import type { WriterFiles } from './writer-files.ts'
+import type { ArchivedFile } from '../core/wal-archive.ts'
 
 /** The server that is backed up. The tool connects through its socket, as the agent's user. */
 export interface BackupSource {
@@ -55,6 +54,37 @@ export type RestoreOutcome = ToolOutcome | { readonly kind: 'refused'; readonly 
 export interface LeaderFiles {
   readonly dataDir: string
   readonly timeline: Timeline
+}
+
+/** `walFolders` names the folders that hold the cluster's WAL in pgBackRest's repositories. WAL-G does not need it. */
+type WalLocation = Pick<Repository, 'walFolders'>
+
+/** Reads the WAL archive of a repository. Nothing here writes to it. */
+export interface ArchiveFiles {
+  list(location: WalLocation, onFile: (file: ArchivedFile) => void, signal: AbortSignal): Promise<ToolOutcome>
+  /**
+   * Fetches the segment `name` into `folder`.
+   * @param dataDir the data directory of a member on this host, without which pgBackRest delivers no segment
+   */
+  segment(
+    location: WalLocation,
+    request: { readonly name: string; readonly folder: string; readonly dataDir: string | null },
+    signal: AbortSignal,
+  ): Promise<ToolOutcome>
+}
+
+/**
+ * A cluster that was copied from a backup has the system identifier of its original, so the backup tool cannot keep it
+ * from writing into the original's repository. So the repository lists the IDs of the copies that may write to it, its
+ * writers (core/writers.ts). Each entry is a file that the tool mistakes neither for WAL nor for a backup.
+ */
+export interface WriterFiles {
+  /** This command prints the IDs of the writers among other text. */
+  readonly listCommand: readonly string[]
+  /** @returns the IDs of the writers, or the reason why they cannot be read */
+  list(signal: AbortSignal): Promise<readonly string[] | string>
+  /** With pgBackRest, the stanza must exist first. */
+  add(id: string, signal: AbortSignal): Promise<ToolOutcome>
 }
 
 /** The common interface of the backup tools, pgBackRest and WAL-G, as the scheduler and the commands use them. */

@@ -22,7 +22,7 @@ import {
   type TestResults,
   type WalGRepository,
 } from '../core/wal-g-repository.ts'
-import { type ArchiveFiles, walGFiles } from './archive-files.ts'
+import { walGFiles } from './archive-files.ts'
 import {
   type BackupSource,
   type BackupTool,
@@ -36,8 +36,10 @@ import {
   type RestoreRequest,
   TRANSFER_LIMIT_MS,
   type WhichBackup,
+  type ArchiveFiles,
+  type WriterFiles,
 } from './port.ts'
-import { type WriterFiles, walGWriters } from './writer-files.ts'
+import { walGWriters } from './writer-files.ts'
 
 /** WAL-G cannot add a note to a finished backup, so the results of restore tests are stored in this file of the repository. */
 const TESTS_FILE = 'matriarch-tests.json'

@@ -1,23 +1,10 @@
-import { PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS } from './port.ts'
+// Stores the list of a repository's writers (`WriterFiles`) with either tool.
+import { PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS, type WriterFiles } from './port.ts'
 import { join } from 'node:path'
 import { writeFile } from '../../files/write.ts'
 import { PUSH_NOW } from '../../pg-tools/archive-trial.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
-import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
-
-/**
- * A cluster that was copied from a backup has the system identifier of its original, so the backup tool cannot keep it
- * from writing into the original's repository. So the repository lists the IDs of the copies that may write to it, its
- * writers (core/writers.ts). Each entry is a file that the tool mistakes neither for WAL nor for a backup.
- */
-export interface WriterFiles {
-  /** This command prints the IDs of the writers among other text. */
-  readonly listCommand: readonly string[]
-  /** @returns the IDs of the writers, or the reason why they cannot be read */
-  list(signal: AbortSignal): Promise<readonly string[] | string>
-  /** With pgBackRest, the stanza must exist first. */
-  add(id: string, signal: AbortSignal): Promise<ToolOutcome>
-}
+import { runTool } from '../../pg-tools/tool.ts'
 
 const FILE_PREFIX = 'matriarch-writer-'
 const IDS = new RegExp(`(?<=${FILE_PREFIX})[-0-9a-f]{36}`, 'g')

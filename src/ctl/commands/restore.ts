@@ -4,23 +4,19 @@
  * continue after an interruption.
  */
 
+import { carryHistory } from '../../backup/restored-wal.ts'
+import { isRunning, readRestoreMarker, removeRestoreMarker, restoreMarkerFile, writeRestoreMarker } from '../../backup/restore-marker.ts'
 import { rm } from 'node:fs/promises'
 import { copyPlaceObstacle, removeCopy } from '../../backup/make-copy.ts'
 import { removeUnfinished } from '../../backup/rebuild-member.ts'
 import {
   beforeRestoreDir,
-  carryHistory,
   completeSwap,
-  isRunning,
-  readRestoreMarker,
   removeInterrupted,
-  removeRestoreMarker,
-  restoreMarkerFile,
   restoreStagingDir,
   swapBack,
   swapIn,
   swapObstacle,
-  writeRestoreMarker,
 } from '../../backup/swap.ts'
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import type { RestartPurpose } from '../../cluster/reports/journal-event.ts'

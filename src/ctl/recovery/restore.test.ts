@@ -3,7 +3,8 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { beforeRestoreDir, restoreMarkerFile } from '../../backup/swap.ts'
+import { restoreMarkerFile } from '../../backup/restore-marker.ts'
+import { beforeRestoreDir } from '../../backup/swap.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { answered, type Keys, memberKey, ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
 

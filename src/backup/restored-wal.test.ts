@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { timeline } from '../cluster/wal/timeline.ts'
-import { carryHistory } from './swap.ts'
+import { carryHistory } from './restored-wal.ts'
 
 test("the history file of the backup's timeline is copied from the live data directory into the restored one, unless that already has it", async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'matriarch-history-'))
