@@ -91,25 +91,25 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   const { values, positionals } = parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true })
   // What follows `--` is for psql. `parseArgs` lists those arguments among the positionals, so they are cut off there.
   const forPsql = positionals[0] === 'psql' && args.includes('--') ? args.slice(args.indexOf('--') + 1) : []
-  const [word = '', cluster = '', ...rest] = positionals.slice(0, positionals.length - forPsql.length)
-  const ownOptions = OWN_OPTIONS.get(word)
-  if (!ownOptions) throw new Error(`the command is "${word}": expected ${[...OWN_OPTIONS.keys()].join(', ')}`)
+  const [verb = '', cluster = '', ...rest] = positionals.slice(0, positionals.length - forPsql.length)
+  const ownOptions = OWN_OPTIONS.get(verb)
+  if (!ownOptions) throw new Error(`the command is "${verb}": expected ${[...OWN_OPTIONS.keys()].join(', ')}`)
   const unknownOption = Object.keys(values).find((name) => !COMMON.includes(name) && !ownOptions.includes(name))
-  if (unknownOption) throw new Error(`${word} has no option --${unknownOption}`)
-  if (word === 'ui') return uiLine(positionals.slice(1), values)
+  if (unknownOption) throw new Error(`${verb} has no option --${unknownOption}`)
+  if (verb === 'ui') return uiLine(positionals.slice(1), values)
   if (!/^[a-z][-a-z0-9]*$/.test(cluster))
     throw new Error(`CLUSTER is "${cluster}": expected a name that kubectl get postgresql shows`)
   // A POD that is only a number stands for `CLUSTER-NUMBER`.
-  const pod = ['promote', 'logs', 'psql'].includes(word) ? rest.shift()?.replace(/^\d+$/, `${cluster}-$&`) : undefined
-  if (rest.length > 0) throw new Error(`${word} has no use for ${rest.join(' ')}`)
+  const pod = ['promote', 'logs', 'psql'].includes(verb) ? rest.shift()?.replace(/^\d+$/, `${cluster}-$&`) : undefined
+  if (rest.length > 0) throw new Error(`${verb} has no use for ${rest.join(' ')}`)
   if (pod !== undefined && ordinalOf(pod, cluster) < 0)
     throw new Error(`POD is ${pod}: expected a pod such as ${cluster}-0`)
-  const waitMs = durationMs(values.timeout ?? (word === 'promote' ? '2m' : '1h'))
+  const waitMs = durationMs(values.timeout ?? (verb === 'promote' ? '2m' : '1h'))
   if (waitMs === null || waitMs > WAIT_MAX_MS)
     throw new Error(`--timeout is ${values.timeout}: expected a duration such as 10m, at most 168h`)
   const waits = ownOptions.includes('timeout') && !values['no-wait']
   return {
-    command: word === 'psql' ? psqlCommand(pod, values, forPsql) : commandOf(word, pod, values),
+    command: verb === 'psql' ? psqlCommand(pod, values, forPsql) : commandOf(verb, pod, values),
     cluster,
     flags: flagsOf(values, COMMON),
     waitMs: waits ? waitMs : null,
@@ -146,13 +146,13 @@ function operatorNamespaceOf({ 'operator-namespace': name = 'postgres-operator' 
   return name
 }
 
-function commandOf(word: string, pod: string | undefined, values: Values): Command {
-  if (word === 'report') return reportCommand(values)
-  if (word === 'status' || word === 'restart') return { kind: word }
-  if (word === 'backup') return { kind: word, type: values.incremental ? 'incremental' : 'full', name: values.name }
+function commandOf(verb: string, pod: string | undefined, values: Values): Command {
+  if (verb === 'report') return reportCommand(values)
+  if (verb === 'status' || verb === 'restart') return { kind: verb }
+  if (verb === 'backup') return { kind: verb, type: values.incremental ? 'incremental' : 'full', name: values.name }
   // Without `--tail`, the last 50 lines are shown, or with `--since` all lines of that time (`-1`).
-  if (word === 'logs')
-    return { kind: word, pod, flags: flagsOf({ tail: values.since ? '-1' : '50', ...values }, LOG_OPTIONS) }
+  if (verb === 'logs')
+    return { kind: verb, pod, flags: flagsOf({ tail: values.since ? '-1' : '50', ...values }, LOG_OPTIONS) }
   if ((pod === undefined) === (values.standby === undefined)) throw new Error('promote needs either a POD or --standby')
   if (pod !== undefined)
     return {

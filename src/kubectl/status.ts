@@ -30,7 +30,7 @@ const SHOWN_IF_UNKNOWN = ['Writable', 'NodesHealthy']
 
 export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): string {
   const status = cluster.status ?? {}
-  const [word, reason] = [status.PostgresClusterStatus ?? '', status.reason ?? '']
+  const [statusWord, reason] = [status.PostgresClusterStatus ?? '', status.reason ?? '']
   const source = cluster.spec?.standby?.standby_host ?? ''
   // A false condition is left out if the first line already has its message.
   const unmet = (status.conditions ?? []).filter((one) => one.status === 'False' && one.message !== reason)
@@ -39,8 +39,8 @@ export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): stri
   )
   const stale = whyStale(status, pods)
   const lines = [
-    `${nameOf(cluster)}: ${word === '' ? 'no status' : `${word}, ${reason}`}`,
-    ...(isGenerationObserved(cluster) || word === 'Invalid'
+    `${nameOf(cluster)}: ${statusWord === '' ? 'no status' : `${statusWord}, ${reason}`}`,
+    ...(isGenerationObserved(cluster) || statusWord === 'Invalid'
       ? []
       : ['The operator has not looked at the last change of the manifest. Does it run?']),
     ...(stale === null ? [] : [`This status is stale: ${stale}. Does the operator run?`]),
@@ -73,23 +73,16 @@ function isDeposed(pod: Pod, pods: readonly Pod[]): boolean {
  * @returns how the pods contradict the status, or `null` if they agree with it
  */
 export function whyStale(status: ClusterStatus, pods: readonly Pod[]): string | null {
-  const named = status.currentPrimary ?? ''
+  const currentPrimary = status.currentPrimary ?? ''
   const primaries = pods.filter((pod) => saysPrimary(pod) && !isDeposed(pod, pods)).map(nameOf)
-  if (named !== '' && primaries.length === 1 && primaries[0] !== named)
-    return `it names ${named} as the primary, but ${primaries[0]} is`
+  if (currentPrimary !== '' && primaries.length === 1 && primaries[0] !== currentPrimary)
+    return `it names ${currentPrimary} as the primary, but ${primaries[0]} is`
   const unready = pods.find((pod) => !isPodReady(pod))
   return unready && status.PostgresClusterStatus === 'Running' ? `pod ${nameOf(unready)} is not ready` : null
 }
 
 function table(headers: readonly string[], rows: readonly (readonly string[])[]): readonly string[] {
-  return rows.length === 0
-    ? []
-    : [
-        prettyTable(
-          headers.map((header) => ({ header, align: 'left' })),
-          rows,
-        ).trimEnd(),
-      ]
+  return rows.length === 0 ? [] : [prettyTable(headers, rows).trimEnd()]
 }
 
 /** Role and state come from the member key in the pod, so they are current even while the operator is down. */
@@ -103,7 +96,7 @@ function podRow(pod: Pod, status: ClusterStatus, pods: readonly Pod[]): readonly
     isDeposed(pod, pods) ? 'former primary' : (member.role ?? ''),
     podState(pod, pods),
     textForm(member.timeline ?? ''),
-    typeof lag === 'number' ? byteText(lag) : '',
+    byteText(lag),
     isPodReady(pod) ? 'yes' : 'no',
     textForm(container?.restartCount ?? ''),
     pod.spec?.nodeName ?? '',

@@ -3,8 +3,8 @@ import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 
 /**
  * The name check of `verify-full`. It accepts a certificate if either libpq or Node.js would. Only libpq accepts an IP address as a DNS name, or
- * as the common name of a certificate without IP addresses, and a wildcard such as `*.internal`. Only Node.js accepts `db*.example.com`, which
- * earlier releases accepted too.
+ * as the common name of a certificate without IP addresses, and a wildcard such as `*.internal`. Only Node.js accepts `db*.example.com`,
+ * on which existing certificates may rely.
  */
 export function checkServerName(host: string, certificate: PeerCertificate): Error | undefined {
   const refusal = checkServerIdentity(host, certificate)

@@ -94,13 +94,20 @@ async function installedLibraries(
   { binDir, dataDir }: CopyServer,
   signal: AbortSignal,
 ): Promise<Readonly<Record<string, string>>> {
-  const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))
-  // Every installation has plpgsql. If it is not in this folder, the libraries are elsewhere.
-  if (!isInstalled('plpgsql')) return {}
   const argv = [join(binDir, 'postgres'), '-D', dataDir, '-C', 'shared_preload_libraries']
   const answer = await runTool(argv, { limitMs: READ_SETTING_LIMIT_MS, signal })
   if (answer.kind === 'failed') return {}
   const names = answer.output.split(',').map((name) => name.trim())
-  // A name with a path or quotes cannot be checked, and stays.
-  return { shared_preload_libraries: names.filter((name) => !/^\w+$/.test(name) || isInstalled(name)).join() }
+  const missing = missingLibraries(binDir, names)
+  if (missing.length === 0) return {}
+  return { shared_preload_libraries: names.filter((name) => !missing.includes(name)).join() }
+}
+
+/** @returns the libraries that this installation certainly lacks. A name with a path or quotes is left for the server to judge */
+export function missingLibraries(binDir: string,
+  names: readonly string[],
+): readonly string[] {
+  const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))
+  // Every installation has plpgsql. If it is not in this folder, the libraries are elsewhere.
+  return isInstalled('plpgsql') ? names.filter((name) => /^[\w-]+$/.test(name) && !isInstalled(name)) : []
 }

@@ -1,5 +1,8 @@
 import { sessionOptions } from '../cluster/connections/session-settings.ts'
 
+/** The database in which queries about the whole cluster run. */
+export const MAINTENANCE_DATABASE = 'postgres'
+
 /** The values are the texts that the server sent. */
 export type Rows = readonly (readonly (string | null)[])[]
 
@@ -68,7 +71,17 @@ export const COMPARISON_SETTINGS = [
   .map((setting) => `SET LOCAL ${setting}`)
   .join('; ')
 
+/** Returns the first value of the first row, or `null` if there is none. @throws {ServerRefused} */
+export async function queryValue(server: Server, sql: string, database = MAINTENANCE_DATABASE): Promise<string | null> {
+  return (await server.rows(database, sql))[0]?.[0] ?? null
+}
+
+/** Returns the first value of each row, without the nulls. @throws {ServerRefused} */
+export async function queryColumn(server: Server, sql: string, database = MAINTENANCE_DATABASE): Promise<string[]> {
+  return (await server.rows(database, sql)).flatMap(([value]) => value ?? [])
+}
+
 /** Returns `server_version_num`, such as `150020` for 15.20. @throws {ServerRefused} */
 export async function versionOf(server: Server): Promise<number> {
-  return Number((await server.rows('postgres', 'SHOW server_version_num'))[0]?.[0])
+  return Number(await queryValue(server, 'SHOW server_version_num'))
 }

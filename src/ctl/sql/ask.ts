@@ -1,6 +1,6 @@
 import type { ServerAddress } from '../../cluster/partner-site.ts'
 import { type Clock } from '../../ports/clock.ts'
-import type { Login } from '../../upgrade/check/schema-trial.ts'
+import type { Login } from '../../upgrade/login.ts'
 import { resultWithin } from '../poll.ts'
 import type { LocalMember, Session } from '../session.ts'
 import type { Keywords, SqlClient, SqlFailure, SqlRows } from './client.ts'

@@ -10,14 +10,14 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { sectionOf } from '../../cluster/text/json.ts'
 import { bytesText, printServerVersion } from '../../cluster/text/quantities.ts'
 import { runTool } from '../../pg-tools/tool.ts'
-import { inspectSource, MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
+import { inspectSource } from '../../upgrade/check/inspect.ts'
 import { carriedSlots } from '../../upgrade/check/slots.ts'
 import { findInstallation } from '../../upgrade/check/target.ts'
 import { targetFacts } from '../../upgrade/check/target-facts.ts'
 import type { SourceFacts, TargetFacts } from '../../upgrade/core/facts.ts'
-import { blocker, caveat, type Finding } from '../../upgrade/core/finding.ts'
+import { blocker, warning, type Finding } from '../../upgrade/core/finding.ts'
 import { findingsInPlace, findingsOf } from '../../upgrade/core/findings.ts'
-import type { Server } from '../../upgrade/server.ts'
+import { MAINTENANCE_DATABASE, type Server } from '../../upgrade/server.ts'
 import { ServerRefused } from '../../upgrade/server.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
@@ -100,7 +100,7 @@ function partnerSiteWarnings(dynamic: JsonObject): readonly Finding[] {
   if (!partner) return []
   const text = `The standby cluster at ${partner.host} cannot follow the upgraded data by itself, so it lacks all later writes until it has a new copy`
   return [
-    caveat(null, text, [
+    warning(null, text, [
       'Install the new version there too. After the upgrade, run on one of its hosts: matriarchctl demote-cluster --rejoin',
     ]),
   ]
@@ -180,7 +180,7 @@ export function archiverIn(command: string): Archiver | null {
 }
 
 /**
- * Returns an error (`blocker`) if the tool is too old for the new major version, and a warning (`caveat`) if that is unknown.
+ * Returns an error if the tool is too old for the new major version, and a warning if that is unknown.
  * @param version the version of the tool on this host, or `null` if it is unknown
  */
 export function archiverFindings(
@@ -201,7 +201,7 @@ export function archiverFindings(
     ]
   const which = version === null ? `${title} (${program} tells no version on this host)` : `${title} ${version}`
   return [
-    caveat(null, `It is unknown whether ${which} supports PostgreSQL ${major}`, [
+    warning(null, `It is unknown whether ${which} supports PostgreSQL ${major}`, [
       'Look it up in its release notes: without that support, WAL archiving or backups end',
     ]),
   ]

@@ -1,6 +1,6 @@
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
-import type { Login } from '../../upgrade/check/schema-trial.ts'
+import type { Login } from '../../upgrade/login.ts'
 import {
   NO_TIMEOUTS_OR_SAMPLING,
   type Rows,

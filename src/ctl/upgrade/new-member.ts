@@ -3,6 +3,7 @@
  * first agent runs `upgrade copy` to make the data.
  */
 
+import { MAINTENANCE_DATABASE } from '../../upgrade/server.ts'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { realpath, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,8 +12,9 @@ import { textForm } from '../../cluster/text/values.ts'
 import { at } from '../../config/document-path.ts'
 import { withChoiceOfFile } from '../../config/replication-choice.ts'
 import { printYaml } from '../../config/yaml/yaml-print.ts'
-import { inspectSource, MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
-import { type Login, trySchema } from '../../upgrade/check/schema-trial.ts'
+import { inspectSource } from '../../upgrade/check/inspect.ts'
+import type { Login } from '../../upgrade/login.ts'
+import { trySchema } from '../../upgrade/check/schema-trial.ts'
 import { librarySettings } from '../../upgrade/check/server-settings.ts'
 import { collationVersion, findInstallation, type Installation } from '../../upgrade/check/target.ts'
 import { logFolderOf } from '../../upgrade/copy/logs.ts'

@@ -180,10 +180,10 @@ function replicationAdvice(subscriptions: readonly SubscriptionState[], serving:
 
 /** Lists the definitions that only one of the two clusters has. */
 export function differenceLines(differences: readonly Differences[], serving: string, waiting: string): string[] {
-  return differences.flatMap(({ database, onlyThere, onlyHere }) => [
+  return differences.flatMap(({ database, onlyOnPublisher, onlyOnSubscriber }) => [
     `  ${database ?? 'roles and databases'}: the schemas differ`,
-    ...limitedLines(`only on ${serving}`, onlyThere),
-    ...limitedLines(`only on ${waiting}`, onlyHere),
+    ...limitedLines(`only on ${serving}`, onlyOnPublisher),
+    ...limitedLines(`only on ${waiting}`, onlyOnSubscriber),
   ])
 }
 

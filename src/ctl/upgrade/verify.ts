@@ -17,14 +17,14 @@ import {
 import { compareSides, sharedTemplates } from '../../upgrade/following/compare.ts'
 import { checkIndex, type Index, indexesOf, loadAmcheck } from '../../upgrade/verify/indexes.ts'
 import {
-  isFollowerAhead,
+  isSubscriberAhead,
   lastVerification,
   markVerifiedUpTo,
   positionBeforeVerify,
   saveVerification,
 } from '../../upgrade/verify/result.ts'
 import { compareRows, type Table, tablesOf } from '../../upgrade/verify/rows.ts'
-import { awaitFollower, CATCH_UP_MS, type DatabasePair } from '../../upgrade/verify/snapshots.ts'
+import { awaitSubscriber, CATCH_UP_MS, type DatabasePair } from '../../upgrade/verify/snapshots.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { ProgressDisplay, withProgress } from '../term/progress.ts'
@@ -33,7 +33,7 @@ import { type ClusterSide, isSubscribed, readUpgradeRecordOf, withSides } from '
 import { agentRoles, differenceLines, searchPathTexts } from './status.ts'
 
 /**
- * The two clusters of the upgrade: first the `source`, which serves the clients, then the `follower`, which subscribes
+ * The two clusters of the upgrade: first the `publisher`, which serves the clients, then the `subscriber`, which subscribes
  * to it.
  */
 type Sides = readonly [ClusterSide, ClusterSide]
@@ -75,12 +75,12 @@ export async function verify(session: Session, scope: string, limitMs: number): 
  * Prints the differences between both schemas, and returns whether there is nothing to report. The result is not saved, because each cutover compares
  * the definitions again.
  */
-async function verifyDefinitions(session: Session, record: UpgradeRecord, [source, follower]: Sides): Promise<boolean> {
-  session.terminal.write(`Comparing ${follower.scope} with ${source.scope}, which has the clients\n`)
+async function verifyDefinitions(session: Session, record: UpgradeRecord, [publisher, subscriber]: Sides): Promise<boolean> {
+  session.terminal.write(`Comparing ${subscriber.scope} with ${publisher.scope}, which has the clients\n`)
   const databases = Object.keys(record.slots)
-  const differences = await compareSides(source.server, follower.server, { databases, agents: agentRoles(session) })
-  const lines = differenceLines(differences, source.scope, follower.scope)
-  for (const text of await searchPathTexts(source, databases)) lines.push(`  ${text}`)
+  const differences = await compareSides(publisher.server, subscriber.server, { databases, agents: agentRoles(session) })
+  const lines = differenceLines(differences, publisher.scope, subscriber.scope)
+  for (const text of await searchPathTexts(publisher, databases)) lines.push(`  ${text}`)
   for (const line of lines) session.terminal.write(`${line}\n`)
   return lines.length === 0
 }
@@ -93,14 +93,14 @@ async function verifyData(
   limitMs: number,
 ): Promise<Verification> {
   const { terminal, clock } = session
-  const [source, follower] = sides
-  const servers = [source.server, follower.server]
+  const [publisher, subscriber] = sides
+  const servers = [publisher.server, subscriber.server]
   // Each primary's WAL position and timeline before the comparison. Equal rows prove nothing about later writes or
   // failovers.
   const startPositions = await Promise.all(servers.map(positionBeforeVerify))
-  if (await isFollowerAhead(source.server, follower.server))
+  if (await isSubscriberAhead(publisher.server, subscriber.server))
     throw new CtlError(
-      `${follower.scope} has received WAL that ${source.scope} lost in a failover, and skips new commits. End the upgrade where the clients are`,
+      `${subscriber.scope} has received WAL that ${publisher.scope} lost in a failover, and skips new commits. End the upgrade where the clients are`,
     )
   const checks = await listChecks(record, sides)
   const items = checks.flatMap(({ tables, indexes }) => [...tables, ...indexes.flatMap(([, list]) => list)])
@@ -131,17 +131,17 @@ async function verifyData(
 }
 
 async function listChecks({ slots }: UpgradeRecord, sides: Sides): Promise<readonly DatabaseChecks[]> {
-  const [source, follower] = sides
+  const [publisher, subscriber] = sides
   const slotByDatabase = new Map(Object.entries(slots))
   const checks: DatabaseChecks[] = []
   for (const database of new Set([
     ...slotByDatabase.keys(),
-    ...(await sharedTemplates(source.server, follower.server)),
+    ...(await sharedTemplates(publisher.server, subscriber.server)),
   ]))
     checks.push({
       database,
       slot: slotByDatabase.get(database) ?? null,
-      tables: await tablesOf(source.server, database),
+      tables: await tablesOf(publisher.server, database),
       indexes: await Promise.all(sides.map(async (side) => [side, await indexesOf(side.server, database)] as const)),
     })
   return checks
@@ -150,33 +150,33 @@ async function listChecks({ slots }: UpgradeRecord, sides: Sides): Promise<reado
 /** Yields the name and the verdict of each table and index of one database. */
 async function* checkDatabase(
   session: Session,
-  [source, follower]: Sides,
+  [publisher, subscriber]: Sides,
   { database, slot, tables, indexes }: DatabaseChecks,
   { limitMs, bar }: { readonly limitMs: number; readonly bar: ProgressBar },
 ): AsyncGenerator<readonly [string, RelationVerdict]> {
   const { clock, signal } = session
   // This second session can hold off a table's writers while both clusters take a snapshot of it.
-  const locker = new LeaderServer(session, source.server.login)
+  const locker = new LeaderServer(session, publisher.server.login)
   const pair: DatabasePair = {
     database,
     slot,
-    source: source.server,
-    follower: follower.server,
+    publisher: publisher.server,
+    subscriber: subscriber.server,
     locker,
     limitMs,
     clock,
     signal,
   }
-  const names = { source: source.scope, follower: follower.scope }
+  const names = { publisher: publisher.scope, subscriber: subscriber.scope }
   try {
-    await withProgress(session, `Waiting for the replication of ${database}`, CATCH_UP_MS, () => awaitFollower(pair))
+    await withProgress(session, `Waiting for the replication of ${database}`, CATCH_UP_MS, () => awaitSubscriber(pair))
     for (const table of tables) {
       const verdict = await bar.during(`${database}: ${table.name}`, table.bytes, (onProgress) =>
         compareRows(pair, table, { names, onProgress }),
       )
       yield [table.name, verdict]
-      // `awaitFollower` throws if replication has stopped. That ends the check, because the comparison of each further table would wait in vain.
-      if (verdict.kind === 'unchecked') await awaitFollower(pair)
+      // `awaitSubscriber` throws if replication has stopped. That ends the check, because the comparison of each further table would wait in vain.
+      if (verdict.kind === 'unchecked') await awaitSubscriber(pair)
     }
     for (const [{ scope, server }, list] of indexes) {
       const reason = list.length === 0 ? null : await loadAmcheck(server, database)

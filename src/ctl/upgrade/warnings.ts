@@ -1,11 +1,10 @@
 /** Warns of what a major upgrade by logical replication does not carry to the other cluster, so that the user can set it up there. */
 
 import { DISCARDS_WAL } from '../../cluster/wal/archiving.ts'
-import { MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
 import { notCarriedOver, type Setup } from '../../upgrade/core/left-behind.ts'
 import type { UpgradeRecord } from '../../upgrade/core/record.ts'
 import { USER_SCHEMA } from '../../upgrade/following/definitions.ts'
-import { type Server, ServerRefused } from '../../upgrade/server.ts'
+import { MAINTENANCE_DATABASE, type Server, ServerRefused } from '../../upgrade/server.ts'
 import { readGroup } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'

@@ -34,7 +34,7 @@ export interface Collected {
   readonly objects: ReadonlyMap<string, readonly JsonObject[]>
   readonly texts: ReadonlyMap<string, string>
   /** The ConfigMaps that pods refer to. They are read only so that their values can be masked in the rest of the report. */
-  readonly variables: readonly JsonObject[]
+  readonly configMaps: readonly JsonObject[]
   /** What could not be read, and why. */
   readonly gaps: readonly string[]
 }
@@ -76,14 +76,14 @@ export class Collector {
     const cluster = await this.#kubectl.get('postgresql', this.#name)
     this.#objects.set('postgresql', [cluster])
     const { pods, selector } = await this.#readObjects()
-    const { variables, isComplete } = await this.#readSecrets(selector)
+    const { configMaps, isComplete } = await this.#readSecrets(selector)
     const operators = await this.#readOperator()
     if (!isComplete)
       this.#gaps.push(
         'logs and diagnoses are left out: without the Secrets and ConfigMaps of the pods, their values cannot be removed. Check the messages in events and statuses for them',
       )
     else if (this.#request.tail > 0) await this.#readTexts(pods, operators, namespaceOf(cluster))
-    return { objects: this.#objects, texts: this.#texts, variables, gaps: this.#gaps }
+    return { objects: this.#objects, texts: this.#texts, configMaps, gaps: this.#gaps }
   }
 
   async #readObjects(): Promise<{ readonly pods: readonly Pod[]; readonly selector: string }> {
@@ -117,27 +117,26 @@ export class Collector {
    * Reads only the cluster's own Secrets, and those that its objects refer to. If one cannot be read, its values cannot be masked, so the report
    * leaves out `logs/` and `matriarchctl/`.
    */
-  async #readSecrets(selector: string): Promise<{ variables: readonly JsonObject[]; isComplete: boolean }> {
+  async #readSecrets(selector: string): Promise<{ configMaps: readonly JsonObject[]; isComplete: boolean }> {
     const all = [...this.#objects.values()].flat()
     const named = (kind: 'Secret' | 'ConfigMap', pattern: RegExp): Promise<readonly JsonObject[] | null> => {
       const names = [...new Set(all.flatMap((one) => references(one, '', pattern)))]
       return names.length === 0 ? Promise.resolve([]) : this.#list(kind, names)
     }
-    const [own, used, variables] = await Promise.all([
+    const [own, used, configMaps] = await Promise.all([
       this.#list('Secret', [selector]),
       named('Secret', /secret(KeyRef|Ref|s)?\.name$|secret(Name)?$/i),
       named('ConfigMap', /configMap(KeyRef|Ref)\.name$/),
     ])
     const secrets = new Map([...(own ?? []), ...(used ?? [])].map((one) => [nameOf(one), one]))
     this.#objects.set('secrets', [...secrets.values()])
-    return { variables: variables ?? [], isComplete: ![own, used, variables].includes(null) }
+    return { configMaps: configMaps ?? [], isComplete: ![own, used, configMaps].includes(null) }
   }
 
   /** @returns the operator's pods */
   async #readOperator(): Promise<readonly Pod[]> {
     const { operatorNamespace } = this.#request
-    const namespaceFlag = `--namespace=${operatorNamespace}`
-    const all = await this.#list('Pod', [namespaceFlag])
+    const all = await this.#list('Pod', [`--namespace=${operatorNamespace}`])
     const pods = (all ?? []).filter((pod) => operatorContainer(pod) !== undefined)
     if (all && pods.length === 0)
       this.#gaps.push(`no operator runs in the namespace ${operatorNamespace}: name its own with --operator-namespace`)

@@ -1,6 +1,6 @@
 // The redaction of the support bundle of `kubectl matriarch report`. The base class walks each document twice with the same methods: first to learn
 // the secrets, and then (`isWriting`) to mask them. The overrides here add Kubernetes' rules for a whole object, for any value, for a map, for one
-// entry of a map, and for a string (`leaf`). "Open" values are those that may stay readable.
+// entry of a map, and for a string (`leaf`).
 
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
@@ -14,7 +14,7 @@ const anyOf = (...names: readonly RegExp[]): RegExp => new RegExp(`^(${names.map
  * The values of these variables stay readable, because support needs them and they hold only names, numbers or configuration. Secrets inside
  * `SPILO_CONFIGURATION` and `PATRONI_CONFIGURATION` are still redacted.
  */
-const OPEN_VARIABLE = anyOf(
+const READABLE_VARIABLE = anyOf(
   /SCOPE|HOME|CLUSTER_NAME(_LABEL)?|ADD_IMAGE_DEFAULTS|(SPILO|PATRONI)_CONFIGURATION/,
   /PG(ROOT|_?VERSION|PORT|DATABASE|SSLMODE|USER(_\w+)?)|(POSTGRES|POOLER|DATA_SOURCE)_USER|PATRONI_RESTAPI_USERNAME/,
   /DCS_ENABLE_KUBERNETES_API|KUBERNETES_(USE_CONFIGMAPS|\w*LABELS?)|POOLER_(PARAMETERS|MEMBERS|ROLE|MODE|MAX_DB_CONNECTIONS)/,
@@ -23,7 +23,7 @@ const OPEN_VARIABLE = anyOf(
   /WATCHED_NAMESPACE|CONFIG_MAP_NAME|CONTROLLER_ID|OPERATOR_LISTEN/,
 )
 /** The annotations of Kubernetes and of the operator stay readable, and so do the agents' DCS keys. */
-const OPEN_ANNOTATION = anyOf(
+const READABLE_ANNOTATION = anyOf(
   /([\w.-]+\.)?(kubernetes\.io|k8s\.io|(operator\.)?matriarch|acid\.zalan\.do)\/.*/,
   /status|config|initialize|history|leader|acquireTime|renewTime|ttl|transitions|optime|(retain_|logical_)?slots/,
   /failsafe|sync_standby|quorum|member|scheduled_at|shutdown_lsn|last_leader|holder|rewritten_after|\w+_failover_at/,
@@ -53,10 +53,10 @@ export class KubernetesRedaction extends Redaction {
   protected override whole(object: JsonObject): Json {
     if (object['kind'] !== 'Secret') return super.whole(object)
     const data = Object.entries(secretData(object))
-    // In the first walk, each value of a Secret is learned as a secret, except for a few harmless keys. The value of an open variable is only
+    // In the first walk, each value of a Secret is learned as a secret, except for a few harmless keys. The value of a readable variable is only
     // searched for secrets inside it.
     for (const [key, text] of this.isWriting ? [] : data) {
-      if (OPEN_VARIABLE.test(key)) this.value(key, text)
+      if (READABLE_VARIABLE.test(key)) this.value(key, text)
       else if (!['username', 'host', 'port', 'database'].includes(key)) this.known.addSecret(text)
     }
     const { name = '', namespace = '', creationTimestamp = '' } = asMap(object['metadata'])
@@ -76,7 +76,7 @@ export class KubernetesRedaction extends Redaction {
    */
   protected override entry(key: string, map: JsonObject, name: string, value: Json): Json {
     if (key === 'env' && name === 'value') return this.#variable(textForm(map['name']), value)
-    if (/annotations$/i.test(key) && !OPEN_ANNOTATION.test(name)) return this.hide(name, value)
+    if (/annotations$/i.test(key) && !READABLE_ANNOTATION.test(name)) return this.hide(name, value)
     return super.entry(key, map, name, value)
   }
 
@@ -85,6 +85,6 @@ export class KubernetesRedaction extends Redaction {
   }
 
   #variable(name: string, value: Json): Json {
-    return OPEN_VARIABLE.test(name) ? this.value(name, value) : this.hide(name, value)
+    return READABLE_VARIABLE.test(name) ? this.value(name, value) : this.hide(name, value)
   }
 }

@@ -16,9 +16,9 @@ interface Reporting {
  * container's log, and `matriarchctl/` the output of `status`, `doctor`, `why` and `history`. Nothing reaches the disk before it is redacted.
  */
 export async function report({ kubectl, name, nowMs, say }: Reporting, request: ReportRequest): Promise<void> {
-  const { objects, texts, variables, gaps } = await new Collector(kubectl, name, request).collect()
+  const { objects, texts, configMaps, gaps } = await new Collector(kubectl, name, request).collect()
   const redaction = new KubernetesRedaction()
-  for (const map of variables) redaction.learnVariables(map)
+  for (const map of configMaps) redaction.learnVariables(map)
   for (const object of [...objects.values()].flat()) redaction.collectSecrets(object)
   const files: (readonly [string, string])[] = [
     ...[...objects]

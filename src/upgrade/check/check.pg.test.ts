@@ -35,7 +35,7 @@ after(() => cluster?.remove())
 test('the inspection of an empty cluster finds nothing that would hinder logical replication', async () => {
   const { databases, walLevel, ...others } = await inspectSource(server)
   assert.equal(walLevel, 'logical')
-  assert.deepEqual([others.consumers.count, others.preparedTransactions.count, others.superusers.count], [0, 0, 0])
+  assert.deepEqual([others.logicalSlots.count, others.preparedTransactions.count, others.superusers.count], [0, 0, 0])
   const [database] = databases
   assert.deepEqual(database?.tablesWithoutKey, [])
   assert.equal(database?.largeObjects, 0)
@@ -52,14 +52,14 @@ test('the inspection finds what hinders logical replication, such as tables with
     CREATE TRIGGER twice BEFORE INSERT ON good FOR EACH ROW EXECUTE FUNCTION f(); ALTER TABLE good ENABLE ALWAYS TRIGGER twice`)
   await cluster.sql("SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')")
   await cluster.sql("BEGIN; INSERT INTO good VALUES (1); PREPARE TRANSACTION 'tx1'")
-  const { databases, consumers, preparedTransactions } = await inspectSource(server)
+  const { databases, logicalSlots, preparedTransactions } = await inspectSource(server)
   const [database] = databases
   assert.deepEqual(database?.tablesWithoutKey.map(({ name }) => name).sort(), ['public.keyless', 'public.late'])
   assert.equal(database?.largeObjects, 1)
   assert.deepEqual(database?.unloggedTables.names, ['public.fleeting'])
   assert.deepEqual(database?.materializedViews.names, ['public.old'])
-  assert.deepEqual(database?.eagerTriggers.names, ['twice on good'])
-  assert.deepEqual([consumers.names, preparedTransactions.names], [['debezium'], ['tx1']])
+  assert.deepEqual(database?.replicaTriggers.names, ['twice on good'])
+  assert.deepEqual([logicalSlots.names, preparedTransactions.names], [['debezium'], ['tx1']])
   await cluster.sql("ROLLBACK PREPARED 'tx1'")
 })
 

@@ -13,11 +13,9 @@ import {
   NAMES_MAX,
   type SourceFacts,
 } from '../core/facts.ts'
-import { type Server, ServerRefused } from '../server.ts'
+import { MAINTENANCE_DATABASE, queryValue, type Server, ServerRefused } from '../server.ts'
 import { PATH_FUNCTIONS, VERSION_DEPENDENT } from './stored-expressions.ts'
 
-/** The database in which queries about the whole cluster run. */
-export const MAINTENANCE_DATABASE = 'postgres'
 /** The slots, publications and roles of an upgrade have this prefix, so that the check does not mistake them for the user's. */
 export const OWN_PREFIX = 'matriarch_upgrade'
 
@@ -39,23 +37,20 @@ const CAPACITY_SQL = `SELECT json_build_object(
   'used_slots', (SELECT count(*) FROM pg_catalog.pg_replication_slots WHERE slot_name NOT LIKE '${OWN_PREFIX}%'),
   'max_senders', current_setting('max_wal_senders')::int,
   'used_senders', (SELECT count(*) FROM pg_catalog.pg_stat_replication),
-  'workers', current_setting('max_logical_replication_workers')::int,
-  'processes', current_setting('max_worker_processes')::int,
+  'max_workers', current_setting('max_logical_replication_workers')::int,
+  'max_processes', current_setting('max_worker_processes')::int,
   'used_processes', (SELECT count(*) FROM pg_catalog.pg_stat_activity WHERE backend_type !~ '${CORE_BACKEND_TYPES}'),
-  'origins', current_setting('${MAX_ORIGINS_PARAMETER}', true)::int)`
+  'max_origins', current_setting('${MAX_ORIGINS_PARAMETER}', true)::int)`
 
-/**
- * The facts of the whole cluster. `consumers` are the user's logical slots, `oldest` is the age of the oldest transaction in seconds, and
- * `superusers` are those with a TCP session that does not come from an agent or one of PostgreSQL's tools.
- */
+/** Selects `ClusterContents`. The sessions of agents and of PostgreSQL's tools do not count as clients. */
 const CLUSTER_SQL = `SELECT json_build_object(
   'version', current_setting('server_version_num')::int,
   'wal_level', current_setting('wal_level'),
   'tablespaces', ${countAndNames("SELECT spcname AS name FROM pg_catalog.pg_tablespace WHERE spcname !~ '^pg_'")},
-  'consumers', ${countAndNames(`SELECT slot_name AS name FROM pg_catalog.pg_replication_slots
+  'logical_slots', ${countAndNames(`SELECT slot_name AS name FROM pg_catalog.pg_replication_slots
     WHERE slot_type = 'logical' AND slot_name NOT LIKE '${OWN_PREFIX}%'`)},
-  'prepared', ${countAndNames('SELECT gid AS name FROM pg_catalog.pg_prepared_xacts')},
-  'oldest', (SELECT coalesce(floor(extract(epoch FROM max(clock_timestamp() - xact_start))), 0)
+  'prepared_transactions', ${countAndNames('SELECT gid AS name FROM pg_catalog.pg_prepared_xacts')},
+  'oldest_transaction_seconds', (SELECT coalesce(floor(extract(epoch FROM max(clock_timestamp() - xact_start))), 0)
     FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_catalog.pg_backend_pid()),
   'superusers', ${countAndNames(`SELECT DISTINCT activity.usename AS name FROM pg_catalog.pg_stat_activity AS activity
     JOIN pg_catalog.pg_roles AS role ON role.oid = activity.usesysid
@@ -92,16 +87,10 @@ const INCOMPARABLE_COLUMN = `(WITH RECURSIVE part(name, type) AS (
 const WITH_GENERATED = `SELECT DISTINCT ${FULL_NAME} AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_attribute AS part ON attrelid = pg_class.oid
   WHERE relkind = 'r' AND relpersistence = 'p' AND atthasdef AND NOT attisdropped AND to_json(part)->>'attgenerated' <> ''`
 
-/**
- * The facts of one database. `without_key` lists the tables that lack a usable replica identity, so that their updates and deletes cannot be
- * replicated. `triggers` lists those that also fire on a subscriber, and `referred` the tables to which a partitioned table has a foreign key.
- * `forced_policies` are the tables whose row-level security binds their owner too. `generated_keys` have a generated column in their replica
- * identity, and `generated_in_full` have one under REPLICA IDENTITY FULL. `icu_indexes` and `sorted_indexes` depend on a collation of ICU or on
- * another one that may change. OIDs from 16384 on are the user's.
- */
+/** Selects `DatabaseContents`. OIDs from 16384 on are the user's. */
 const DATABASE_SQL = `SELECT json_build_object(
-  'without_key', (SELECT coalesce(json_agg(tables), '[]') FROM (
-    SELECT ${FULL_NAME} AS name, pg_catalog.pg_table_size(class.oid) AS bytes, ${INCOMPARABLE_COLUMN} AS incomparable,
+  'tables_without_key', (SELECT coalesce(json_agg(tables), '[]') FROM (
+    SELECT ${FULL_NAME} AS name, pg_catalog.pg_table_size(class.oid) AS bytes, ${INCOMPARABLE_COLUMN} AS incomparable_column,
       coalesce(pg_catalog.pg_stat_get_tuples_updated(class.oid) + pg_catalog.pg_stat_get_tuples_deleted(class.oid), 0) AS changes
     FROM pg_catalog.pg_class AS class
     WHERE relkind = 'r' AND relpersistence = 'p' AND ${USER_TABLE} AND (relreplident = 'n'
@@ -110,9 +99,9 @@ const DATABASE_SQL = `SELECT json_build_object(
         WHERE indrelid = class.oid AND indisprimary AND indimmediate AND indisvalid))
     ORDER BY 2 DESC LIMIT ${NAMES_MAX}) AS tables),
   'large_objects', (SELECT count(*) FROM pg_catalog.pg_largeobject_metadata),
-  'unlogged', ${countAndNames(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'r' AND relpersistence = 'u' AND ${USER_TABLE}`)},
-  'materialized', ${countAndNames(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'm' AND ${USER_TABLE}`)},
-  'triggers', ${countAndNames(`SELECT format('%I on %s', tgname, tgrelid::regclass) AS name FROM pg_catalog.pg_trigger
+  'unlogged_tables', ${countAndNames(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'r' AND relpersistence = 'u' AND ${USER_TABLE}`)},
+  'materialized_views', ${countAndNames(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'm' AND ${USER_TABLE}`)},
+  'replica_triggers', ${countAndNames(`SELECT format('%I on %s', tgname, tgrelid::regclass) AS name FROM pg_catalog.pg_trigger
     WHERE NOT tgisinternal AND tgenabled IN ('A', 'R')
     UNION ALL SELECT format('event trigger %I', evtname) FROM pg_catalog.pg_event_trigger WHERE evtenabled IN ('A', 'R')`)},
   'forced_policies', ${countAndNames(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_roles AS owner ON owner.oid = relowner
@@ -122,7 +111,7 @@ const DATABASE_SQL = `SELECT json_build_object(
   'generated_in_full', ${countAndNames(`${WITH_GENERATED} AND relreplident = 'f'`)},
   'path_functions', (SELECT json_agg(found) FROM (${PATH_FUNCTIONS}) AS found),
   'version_dependent', ${countAndNames(VERSION_DEPENDENT)},
-  'referred', ${countAndNames(`SELECT DISTINCT confrelid::regclass::text AS name FROM pg_catalog.pg_constraint
+  'referred_by_partitioned', ${countAndNames(`SELECT DISTINCT confrelid::regclass::text AS name FROM pg_catalog.pg_constraint
     JOIN pg_catalog.pg_class AS class ON class.oid = conrelid WHERE contype = 'f' AND relkind = 'p'`)},
   'extensions', (SELECT json_agg(extname ORDER BY extname) FROM pg_catalog.pg_extension),
   'subscriptions', ${countAndNames(`SELECT subname AS name FROM pg_catalog.pg_subscription
@@ -161,8 +150,8 @@ async function queryJson<S extends s.Schema>(
   sql: string,
   schema: S,
 ): Promise<s.Output<S>> {
-  const [row] = await server.rows(database, `${NO_JIT}; SELECT (${sql})::text`)
-  const answer = s.read(schema, parseJson(row?.[0] ?? ''))
+  const text = await queryValue(server, `${NO_JIT}; SELECT (${sql})::text`, database)
+  const answer = s.read(schema, parseJson(text ?? ''))
   if (answer === null) throw new ServerRefused(`database ${database}: an answer that cannot be read`, null)
   return answer
 }

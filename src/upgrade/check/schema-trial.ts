@@ -1,31 +1,20 @@
 // The part of the check before a major upgrade that restores the cluster's schema into a temporary server of the new version. It finds incompatible
 // objects while the cluster still runs, rather than in the middle of pg_upgrade.
 
+import { type Login, loginArguments, loginEnvironment, quotedConninfo } from '../login.ts'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { securityVariables } from '../../cluster/connections/libpq-security.ts'
 import { sessionOptions } from '../../cluster/connections/session-settings.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { writeFile } from '../../files/write.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
 import { printSettings } from '../../pg-tools/recovery-settings.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
-import { withPrivateServer } from '../copy/private-server.ts'
-import type { SchemaTrial } from '../core/facts.ts'
+import { type PrivateServer, withPrivateServer } from '../copy/private-server.ts'
+import type { SchemaTrial, TrialError } from '../core/facts.ts'
 import { ICU_VERSION, OWN_PREFIX } from './inspect.ts'
 import { forTemporaryServer, type Settings } from './server-settings.ts'
 import type { Installation } from './target.ts'
-
-/** How PostgreSQL's client programs connect to the running cluster. */
-export interface Login {
-  readonly host: string
-  readonly port: string
-  readonly user: string
-  /** If it is `null`, libpq finds the password by itself. */
-  readonly password: string | null
-  /** libpq's keywords for TLS and authentication. */
-  readonly security?: Readonly<Record<string, string>>
-}
 
 const STEP_LIMIT_MS = 600_000
 /** Matches the line with the error. The last line would not do, because PostgreSQL's programs print a hint after their error. */
@@ -37,6 +26,8 @@ const ERRORS_MAX = 5
 const MESSAGE_MAX = 200
 const PORT = '5432'
 const TRIAL_USER = `${OWN_PREFIX}_trial`
+const INITDB_OPTIONS = ['-U', TRIAL_USER, '-A', 'trust', '-N', '-E', 'UTF8', '--locale=C']
+const BINARY_UPGRADE_MODE = '-b'
 /**
  * The settings of the dump's session on the running cluster. `major: 0` stands for an unknown version, for which `event_triggers` cannot be turned
  * off. The role `replica` keeps event triggers from firing instead.
@@ -78,99 +69,90 @@ export async function trySchema(
   return withSocketFolder(async (socketDir) => {
     const dataDir = join(workDir ?? socketDir, 'trial')
     const place = { binDir, dataDir, socketDir, port: PORT, logFile: join(socketDir, 'log') }
-    const trialServerArgs = ['-h', socketDir, '-p', PORT, '-U', TRIAL_USER, '-w']
-    const run = (program: string, ...args: readonly string[]): Promise<ToolOutcome> =>
-      runTool([join(binDir, program), ...args], {
-        limitMs: STEP_LIMIT_MS,
-        signal,
-        env: { LC_ALL: 'C' },
-        reasonAt: REASON_AT,
-      })
-    const initialized = await run(
-      'initdb',
-      '-D',
-      dataDir,
-      '-U',
-      TRIAL_USER,
-      '-A',
-      'trust',
-      '-N',
-      '-E',
-      'UTF8',
-      '--locale=C',
-    )
-    // Unless the folder or the time limit is at fault, the initdb of the real upgrade would fail too (`isInitdbBroken`).
-    if (initialized.kind === 'failed')
-      return {
-        kind: 'impossible',
-        reason: initialized.reason,
-        ...(!ENVIRONMENT_ERROR.test(initialized.reason) && { isInitdbBroken: true }),
-      }
+    const server = new TrialServer(source, place, signal)
+    const initialized = await server.run('initdb', '-D', dataDir, ...INITDB_OPTIONS)
+    if (initialized.kind === 'failed') {
+      const { reason } = initialized
+      return ENVIRONMENT_ERROR.test(reason) ? impossible(reason) : { kind: 'impossible', reason, isInitdbBroken: true }
+    }
     const settings = { ...(await forTemporaryServer(libraries, place, signal)), fsync: 'off', shared_buffers: '32MB' }
     await writeFile(join(dataDir, 'postgresql.auto.conf'), printSettings(settings))
-    // The server runs twice: normally for the roles, and then in binary upgrade mode (`-b`) for the databases. Both runs update `trial`.
-    // `withPrivateServer` returns why the server does not start, or `null`, so the second run follows only a first that has started.
-    let trial = impossible('cancelled')
-    const startFailure =
-      (await withPrivateServer(place, signal, async () => {
-        // The roles are restored because the schema names them. Errors in the roles themselves say nothing about the upgrade, and are ignored.
-        const roles = await dumpAndRestore(['pg_dumpall', '--roles-only', '--no-role-passwords'], 'postgres')
-        if (typeof roles !== 'string') trial = impossible(roles.reason)
-        else trial = { kind: 'tried', errors: [], icuVersion: await icuVersion() }
-      })) ?? (await withPrivateServer(place, signal, tryDatabases, '-b'))
+    const withRoles = await server.whileRunning('', () => server.restoreRoles())
+    const trial =
+      withRoles.kind === 'tried'
+        ? await server.whileRunning(BINARY_UPGRADE_MODE, () => server.restoreDatabases(databases, withRoles.icuVersion))
+        : withRoles
     await rm(dataDir, { recursive: true, force: true })
-    return startFailure === null ? trial : impossible(startFailure)
-
-    async function icuVersion(): Promise<string | null> {
-      const result = await run('psql', '-XAt', ...trialServerArgs, '-d', 'postgres', '-c', ICU_VERSION)
-      return (result.kind === 'done' && result.output.trim()) || null
-    }
-
-    async function tryDatabases(): Promise<void> {
-      for (const database of databases) {
-        if (trial.kind !== 'tried') return
-        await run('createdb', ...trialServerArgs, 'trial')
-        // The dump keeps the owners (no `--no-owner`), because an index expression runs with the privileges of its table's owner.
-        const output = await dumpAndRestore(['pg_dump', ...DUMP_OPTIONS, '-d', dbnameArgument(database)], 'trial')
-        trial =
-          typeof output === 'string'
-            ? { ...trial, errors: [...trial.errors, ...messagesIn(output).map((message) => ({ database, message }))] }
-            : impossible(`${database}: ${output.reason}`)
-        const dropped = await run('dropdb', ...trialServerArgs, 'trial')
-        if (dropped.kind === 'failed' && trial.kind === 'tried') trial = impossible(dropped.reason)
-      }
-    }
-
-    /**
-     * Dumps from the running cluster, and restores that dump into the server of the new version.
-     * @returns the output of the restore, which includes its SQL errors, or the reason why the dump or psql itself has failed
-     */
-    async function dumpAndRestore(
-      [program = '', ...args]: readonly string[],
-      into: string,
-    ): Promise<string | { readonly reason: string }> {
-      const file = join(socketDir, 'definitions.sql')
-      const { host, port, user } = source
-      const dump = [join(binDir, program), '-h', host, '-p', port, '-U', user, '-w', ...args, '-f', file]
-      const env = { ...loginEnvironment(source), PGOPTIONS: DUMP_SESSION }
-      const dumped = await runTool(dump, { limitMs: STEP_LIMIT_MS, signal, env })
-      if (dumped.kind === 'failed') return dumped
-      const psql = [join(binDir, 'psql'), '-Xq', '-o', '/dev/null', ...trialServerArgs, '-d', into, '-f', file]
-      // psql goes on after an error and prints it on stderr. That is redirected, because only stdout is kept.
-      const result = await runTool(['sh', '-c', 'exec "$0" "$@" 2>&1', ...psql], { limitMs: STEP_LIMIT_MS, signal })
-      await rm(file, { force: true })
-      return result.kind === 'done' ? result.output : result
-    }
+    return trial
   })
 }
 
-/** Returns the database name as a quoted `dbname=`, because a bare name could be mistaken for a connection string. */
-function dbnameArgument(database: string): string {
-  return `dbname='${database.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`
-}
+/** The empty server of the new version, and the restores into it. */
+class TrialServer {
+  readonly #source: Login
+  readonly #place: PrivateServer
+  readonly #signal: AbortSignal
+  readonly #login: readonly string[]
 
-export function loginEnvironment({ password, security }: Login): Readonly<Record<string, string>> {
-  return { LC_ALL: 'C', ...securityVariables(security), ...(password === null ? {} : { PGPASSWORD: password }) }
+  constructor(source: Login, place: PrivateServer, signal: AbortSignal) {
+    this.#source = source
+    this.#place = place
+    this.#signal = signal
+    this.#login = loginArguments({ host: place.socketDir, port: place.port, user: TRIAL_USER })
+  }
+
+  run(program: string, ...args: readonly string[]): Promise<ToolOutcome> {
+    const options = { limitMs: STEP_LIMIT_MS, signal: this.#signal, env: { LC_ALL: 'C' }, reasonAt: REASON_AT }
+    return runTool([join(this.#place.binDir, program), ...args], options)
+  }
+
+  async whileRunning(flags: string, work: () => Promise<SchemaTrial>): Promise<SchemaTrial> {
+    let trial = impossible('cancelled')
+    const keepResult = async (): Promise<void> => {
+      trial = await work()
+    }
+    const startFailure = await withPrivateServer(this.#place, this.#signal, keepResult, flags)
+    return startFailure === null ? trial : impossible(startFailure)
+  }
+
+  /** The schema names the roles. Errors in the roles themselves say nothing about the upgrade, and are ignored. */
+  async restoreRoles(): Promise<SchemaTrial> {
+    const restored = await this.#dumpAndRestore('pg_dumpall', ['--roles-only', '--no-role-passwords'], 'postgres')
+    if (restored.kind === 'failed') return impossible(restored.reason)
+    const icu = await this.run('psql', '-XAt', ...this.#login, '-d', 'postgres', '-c', ICU_VERSION)
+    return { kind: 'tried', errors: [], icuVersion: (icu.kind === 'done' && icu.output.trim()) || null }
+  }
+
+  async restoreDatabases(databases: readonly string[], icuVersion: string | null): Promise<SchemaTrial> {
+    const errors: TrialError[] = []
+    for (const database of databases) {
+      await this.run('createdb', ...this.#login, 'trial')
+      // The dump keeps the owners (no `--no-owner`), because an index expression runs with the privileges of its table's owner. A bare name of a
+      // database could be mistaken for a connection string.
+      const options = [...DUMP_OPTIONS, '-d', quotedConninfo({ dbname: database })]
+      const restored = await this.#dumpAndRestore('pg_dump', options, 'trial')
+      if (restored.kind === 'failed') return impossible(`${database}: ${restored.reason}`)
+      errors.push(...messagesIn(restored.output).map((message) => ({ database, message })))
+      const dropped = await this.run('dropdb', ...this.#login, 'trial')
+      if (dropped.kind === 'failed') return impossible(dropped.reason)
+    }
+    return { kind: 'tried', errors, icuVersion }
+  }
+
+  /** Dumps from the running cluster, and restores that dump here. SQL errors of the restore are part of its output, and no failure. */
+  async #dumpAndRestore(program: string, args: readonly string[], into: string): Promise<ToolOutcome> {
+    const { binDir, socketDir } = this.#place
+    const options = { limitMs: STEP_LIMIT_MS, signal: this.#signal }
+    const file = join(socketDir, 'definitions.sql')
+    const dump = [join(binDir, program), ...loginArguments(this.#source), ...args, '-f', file]
+    const dumped = await runTool(dump, { ...options, env: { ...loginEnvironment(this.#source), PGOPTIONS: DUMP_SESSION } })
+    if (dumped.kind === 'failed') return dumped
+    const psql = [join(binDir, 'psql'), '-Xq', '-o', '/dev/null', ...this.#login, '-d', into, '-f', file]
+    // psql goes on after an error and prints it on stderr. That is redirected, because only stdout is kept.
+    const restored = await runTool(['sh', '-c', 'exec "$0" "$@" 2>&1', ...psql], options)
+    await rm(file, { force: true })
+    return restored
+  }
 }
 
 function impossible(reason: string): SchemaTrial {

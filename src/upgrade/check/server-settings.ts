@@ -1,14 +1,14 @@
 // The trial restore of the schema, pg_upgrade and the copy for a logical upgrade run temporary servers on the data of the cluster. These servers
 // need the cluster's libraries and limits, and must not run its background jobs.
+import { missingLibraries } from '../../pg-tools/isolation.ts'
 import { join } from 'node:path'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import { MAX_ORIGINS_PARAMETER } from '../core/capacity.ts'
 import { ALLOW_DDL_SETTING } from '../following/guard.ts'
-import type { Server } from '../server.ts'
-import { MAINTENANCE_DATABASE } from './inspect.ts'
-import { type Installation, missingLibraries } from './target.ts'
+import { queryValue, type Server } from '../server.ts'
+import type { Installation } from './target.ts'
 
 export type Settings = Readonly<Record<string, string>>
 
@@ -33,10 +33,7 @@ export const SERVER_SETTINGS = asObject(`${where(`${LIBRARY_SETTINGS} OR ${LIMIT
 
 /** @returns `null` if the text is not a result of `SERVER_SETTINGS` */
 export function parseSettings(answer: string): Settings | null {
-  const found = parseJson(answer)
-  return isObject(found)
-    ? Object.fromEntries(Object.entries(found).map(([name, value]) => [name, textForm(value)]))
-    : null
+  return s.read(s.goodValues(s.anyText), parseJson(answer))
 }
 
 /** @throws {ServerRefused} */
@@ -60,7 +57,7 @@ export async function missingPreloadLibraries(server: Server, target: Installati
   )
   const { dynamic_library_path: path, ...preloaded } = lists
   // With another `dynamic_library_path` the libraries may be anywhere, so none is reported.
-  return path === '$libdir' ? missingLibraries(target, [...new Set(Object.values(preloaded).flatMap(namesIn))]) : []
+  return path === '$libdir' ? missingLibraries(target.binDir, [...new Set(Object.values(preloaded).flatMap(namesIn))]) : []
 }
 
 /**
@@ -88,7 +85,7 @@ export async function forTemporaryServer(
     if ((await runTool(argv, { limitMs: LIMIT_MS, signal })).kind === 'done') versionDependent[name] = value
   }
   const wanted = namesIn(settings[SHARED_PRELOAD] ?? '')
-  const missing = missingLibraries({ binDir }, wanted)
+  const missing = missingLibraries(binDir, wanted)
   const libraries = wanted.filter((name) => !missing.includes(name)).join()
   // The event trigger that refuses DDL during a logical upgrade is restored with the schema. Unless it is bypassed, it refuses what is restored
   // after it, such as the event triggers of an extension.
@@ -102,7 +99,7 @@ export async function forTemporaryServer(
 }
 
 async function querySettings(server: Server, sql: string): Promise<Settings> {
-  return parseSettings((await server.rows(MAINTENANCE_DATABASE, sql))[0]?.[0] ?? '') ?? {}
+  return parseSettings((await queryValue(server, sql)) ?? '') ?? {}
 }
 
 /** Splits a list of libraries. A simple name loses its quotes and a leading `$libdir/`. */

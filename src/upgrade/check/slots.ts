@@ -1,8 +1,8 @@
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import type { SlotFacts } from '../core/facts.ts'
 import { SLOTS_CARRIED_FROM } from '../core/slots.ts'
-import { type Server, ServerRefused, versionOf } from '../server.ts'
-import { MAINTENANCE_DATABASE, OWN_PREFIX } from './inspect.ts'
+import { MAINTENANCE_DATABASE, queryValue, type Server, ServerRefused, versionOf } from '../server.ts'
+import { OWN_PREFIX } from './inspect.ts'
 
 const SLOTS = `SELECT slot_name, database, active::text, invalidation_reason FROM pg_catalog.pg_replication_slots
   WHERE slot_type = 'logical' AND NOT temporary ORDER BY slot_name`
@@ -38,8 +38,7 @@ async function peek(
     SELECT found::text, pg_drop_replication_slot(${copy})::text
       FROM (SELECT count(*) FROM pg_logical_slot_peek_binary_changes(${copy}, NULL, 1)) AS changes(found)`
   try {
-    const [row] = await server.rows(database, sql)
-    return { state: row?.[0] === '0' ? 'caught up' : 'unread', reason: null }
+    return { state: (await queryValue(server, sql, database)) === '0' ? 'caught up' : 'unread', reason: null }
   } catch (error) {
     if (!(error instanceof ServerRefused)) throw error
     return { state: 'unknown', reason: error.message }

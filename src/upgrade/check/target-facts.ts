@@ -1,7 +1,7 @@
 import type { TargetFacts } from '../core/facts.ts'
-import type { Server } from '../server.ts'
-import { MAINTENANCE_DATABASE } from './inspect.ts'
-import { type Login, trySchema } from './schema-trial.ts'
+import { queryColumn, type Server } from '../server.ts'
+import type { Login } from '../login.ts'
+import { trySchema } from './schema-trial.ts'
 import { librarySettings, missingPreloadLibraries } from './server-settings.ts'
 import { availableExtensions, collationVersion, type Installation } from './target.ts'
 
@@ -19,7 +19,7 @@ export async function targetFacts(
   trial: { readonly login: Login; readonly workDir?: string } | null,
   signal: AbortSignal,
 ): Promise<TargetFacts> {
-  const databases = (await server.rows(MAINTENANCE_DATABASE, DATABASES)).map(([name]) => String(name))
+  const databases = await queryColumn(server, DATABASES)
   const libraries = await librarySettings(server)
   return {
     kind: 'installed',

@@ -1,7 +1,6 @@
 /*
  * Finds the new major version of an upgrade on this host, and what it brings: extensions, libraries and the C library's collations.
  */
-import { existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { runTool } from '../../pg-tools/tool.ts'
@@ -51,16 +50,6 @@ export async function availableExtensions({ binDir, major }: Installation): Prom
     if (found.length > 0) return found
   }
   return null
-}
-
-/** @returns the libraries that this installation certainly lacks. A name with a path is left for the server to judge */
-export function missingLibraries(
-  { binDir }: Pick<Installation, 'binDir'>,
-  names: readonly string[],
-): readonly string[] {
-  const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))
-  // Every installation has plpgsql. If it is not in this folder, the libraries are elsewhere.
-  return isInstalled('plpgsql') ? names.filter((name) => /^[\w-]+$/.test(name) && !isInstalled(name)) : []
 }
 
 /** Returns the version of this host's glibc, which decides how text sorts, or `null` if the host has another C library. */

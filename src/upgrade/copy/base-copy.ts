@@ -9,10 +9,10 @@ import { later } from '../../cluster/time.ts'
 import { appendFile, writeFile } from '../../files/write.ts'
 import type { CopyServer } from '../../pg-tools/copy.ts'
 import { startIsolated } from '../../pg-tools/isolation.ts'
-import { escapeSetting } from '../../pg-tools/recovery-settings.ts'
+import { printSettings } from '../../pg-tools/recovery-settings.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { type Login, loginEnvironment } from '../check/schema-trial.ts'
+import { type Login, loginArguments, loginEnvironment, quotedConninfo } from '../login.ts'
 
 const DAY_MS = 86_400_000
 /** A copy that fails within this time is retried, because each replica restarts soon after `upgrade prepare` to receive the new logical slots. */
@@ -31,7 +31,7 @@ export async function takeBaseCopy(
   signal: AbortSignal,
   onAmount?: (amount: Amount) => void,
 ): Promise<string | null> {
-  const address = ['-h', from.host, '-p', from.port, '-U', from.user, '-w']
+  const address = loginArguments(from)
   const argv = [join(binDir, 'pg_basebackup'), ...address, '-D', dataDir, '-X', 'stream', '-c', 'fast', '--progress']
   // pg_basebackup prints its progress to stderr. The result says whether this line was such a report.
   const onErrorLine = (line: string): boolean => {
@@ -54,7 +54,7 @@ export async function takeBaseCopy(
   }
   // With these files, a copy of a standby would go on replicating.
   for (const name of SIGNAL_FILES) await rm(join(dataDir, name), { force: true })
-  await writeFile(join(dataDir, 'postgresql.auto.conf'), NO_REPLICATION + NO_WORKERS, { flag: 'a' })
+  await appendFile(join(dataDir, 'postgresql.auto.conf'), NO_REPLICATION + NO_WORKERS)
   return null
 }
 
@@ -74,24 +74,15 @@ export async function recoverTo(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const keywords = {
-    ...from.security,
-    host: from.host,
-    port: from.port,
-    user: from.user,
-    password: from.password ?? '',
+  const { host, port, user, password, security } = from
+  const keywords = Object.entries({ ...security, host, port, user, password: password ?? '' })
+  const settings = {
+    primary_conninfo: quotedConninfo(Object.fromEntries(keywords.filter(([, value]) => value !== ''))),
+    recovery_target_lsn: position,
+    recovery_target_inclusive: 'off',
+    recovery_target_action: 'promote',
   }
-  const conninfo = Object.entries(keywords)
-    .filter(([, value]) => value !== '')
-    .map(([name, value]) => `${name}='${value.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`)
-    .join(' ')
-  const lines = [
-    `primary_conninfo = '${escapeSetting(conninfo)}'`,
-    `recovery_target_lsn = '${position}'`,
-    'recovery_target_inclusive = off',
-    'recovery_target_action = promote',
-  ]
-  await appendFile(join(place.dataDir, 'postgresql.auto.conf'), `${lines.join('\n')}\n`)
+  await appendFile(join(place.dataDir, 'postgresql.auto.conf'), printSettings(settings))
   await writeFile(join(place.dataDir, 'standby.signal'), '')
   return startIsolated(place, clock, signal)
 }

@@ -4,8 +4,8 @@
  */
 import { join } from 'node:path'
 import type { ReportProgress } from '../../cluster/reports/work-progress.ts'
-import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { writeFile } from '../../files/write.ts'
 import { type CopyServer, queryCopy, stopCopy } from '../../pg-tools/copy.ts'
 import { carryMarkToUpgradedData } from '../../pg-tools/copy-mark.ts'
@@ -19,7 +19,7 @@ import type { Installation } from '../check/target.ts'
 import { firstError, logFiles, refusedObjects } from './logs.ts'
 import { PgUpgradeProgress } from './pg-upgrade-progress.ts'
 
-/** Where pg_upgrade's progress is reported. The fields named `watch` have it, and without one no progress is measured. */
+/** Where pg_upgrade's progress is reported. Without it, no progress is measured. */
 export interface ProgressReporting {
   readonly clock: Clock
   readonly onProgress: ReportProgress
@@ -31,7 +31,7 @@ export interface Conversion {
   readonly target: Installation
   /** The data directory of the new version. */
   readonly dataDir: string
-  readonly watch?: ProgressReporting | undefined
+  readonly reporting?: ProgressReporting | undefined
 }
 
 /** `superuser` is the bootstrap superuser of the old cluster, and therefore of the new one. */
@@ -46,16 +46,27 @@ const SETTINGS_FILE = 'postgresql.auto.conf'
  */
 const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster before)/
 
-/**
- * Selects what pg_upgrade requires the new cluster to share with the old one: the bootstrap superuser, checksums, WAL segment size, encoding and
- * locale.
- */
-export const INITDB_OPTIONS_SQL = `SELECT json_build_object(
-  'owner', (SELECT rolname FROM pg_catalog.pg_roles WHERE oid = 10),
-  'checksums', current_setting('data_checksums'),
-  'segment', (SELECT bytes_per_wal_segment / 1048576 FROM pg_catalog.pg_control_init()),
+/** What pg_upgrade requires the new cluster to share with the old one. */
+type InitdbFacts = s.Output<typeof InitdbFacts>
+export const InitdbFacts = s.lazy(() => {
+  const text = s.or(s.anyText, '')
+  const locale = s.orNull(s.text)
+  return s.snakeCase({
+    /** The bootstrap superuser. */
+    superuser: text,
+    hasChecksums: s.flag,
+    segmentMegabytes: text,
+    encoding: text,
+    template0: s.object({ datcollate: text, datctype: text, datlocprovider: text, datlocale: locale, daticulocale: locale }),
+  })
+})
+
+export const INITDB_FACTS_SQL = `SELECT json_build_object(
+  'superuser', (SELECT rolname FROM pg_catalog.pg_roles WHERE oid = 10),
+  'has_checksums', current_setting('data_checksums') = 'on',
+  'segment_megabytes', (SELECT bytes_per_wal_segment / 1048576 FROM pg_catalog.pg_control_init()),
   'encoding', pg_catalog.pg_encoding_to_char(encoding),
-  'database', to_json(pg_database.*))
+  'template0', to_json(pg_database.*))
   FROM pg_catalog.pg_database WHERE datname = 'template0'`
 
 /**
@@ -63,26 +74,26 @@ export const INITDB_OPTIONS_SQL = `SELECT json_build_object(
  * until `dropTemporarySettings` is called.
  */
 export async function upgradeCopy(
-  { old, target, dataDir, watch }: Conversion,
+  { old, target, dataDir, reporting }: Conversion,
   user: string,
   signal: AbortSignal,
 ): Promise<Converted> {
-  const optionsAnswer = await queryCopy(old, user, INITDB_OPTIONS_SQL, signal)
-  const initdbFacts = 'rows' in optionsAnswer ? parseJson(optionsAnswer.rows.join('')) : undefined
-  if (!isObject(initdbFacts))
-    return failed('problem' in optionsAnswer ? optionsAnswer.problem : 'the copy does not say how it was made')
-  const superuser = textForm(initdbFacts['owner'] ?? '')
+  const factsAnswer = await queryCopy(old, user, INITDB_FACTS_SQL, signal)
+  if ('problem' in factsAnswer) return failed(factsAnswer.problem)
+  const initdbFacts = s.read(InitdbFacts, parseJson(factsAnswer.rows.join('')))
+  if (!initdbFacts) return failed('the copy does not say how it was made')
+  const { superuser } = initdbFacts
   const settingsAnswer = await queryCopy(old, user, SERVER_SETTINGS, signal)
-  const settings = 'rows' in settingsAnswer ? parseSettings(settingsAnswer.rows.join('')) : null
-  if (!settings)
-    return failed('problem' in settingsAnswer ? settingsAnswer.problem : 'the copy does not show its settings')
+  if ('problem' in settingsAnswer) return failed(settingsAnswer.problem)
+  const settings = parseSettings(settingsAnswer.rows.join(''))
+  if (!settings) return failed('the copy does not show its settings')
   if (!(await stopCopy(old, 'fast'))) return failed(`the copy in ${old.dataDir} does not stop`)
   const { socketDir } = old
   const run = { old, new: { binDir: target.binDir, dataDir }, superuser, socketDir, workDir: socketDir, options: [] }
   const refusal = await runMatchingInitdb(initdbFacts, target, dataDir, signal)
   if (refusal !== null) return failed(refusal)
   await writeFile(join(dataDir, SETTINGS_FILE), printSettings(await forTemporaryServer(settings, run.new, signal)))
-  const problem = await runPgUpgrade({ ...run, watch }, signal)
+  const problem = await runPgUpgrade({ ...run, reporting }, signal)
   return problem === null ? { kind: 'converted', superuser } : failed(problem)
 }
 
@@ -92,16 +103,15 @@ export function dropTemporarySettings(dataDir: string): Promise<void> {
 
 /**
  * Creates an empty cluster of the new version with the properties of the old one.
- * @param initdbFacts the result of `INITDB_OPTIONS_SQL`
  * @returns the reason why initdb failed, or `null` on success
  */
 export async function runMatchingInitdb(
-  initdbFacts: JsonObject,
+  initdbFacts: InitdbFacts,
   target: Installation,
   dataDir: string,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const owner = ['-U', textForm(initdbFacts['owner'] ?? ''), '-A', 'trust']
+  const owner = ['-U', initdbFacts.superuser, '-A', 'trust']
   const argv = [join(target.binDir, 'initdb'), '-D', dataDir, ...owner, ...initdbOptions(initdbFacts, target)]
   const made = await runTool(argv, { limitMs: DAY_MS, signal, env: { LC_ALL: 'C' } })
   return made.kind === 'done' ? null : `initdb: ${made.reason}`
@@ -117,17 +127,17 @@ export interface PgUpgradeRun {
   readonly workDir: string
   readonly options: readonly string[]
   readonly env?: Readonly<Record<string, string>>
-  readonly watch?: ProgressReporting | undefined
+  readonly reporting?: ProgressReporting | undefined
 }
 
 /** @returns the reason why pg_upgrade failed, or `null` on success */
 export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Promise<string | null> {
-  const { old, new: next, superuser, socketDir, workDir, options, watch } = run
+  const { old, new: next, superuser, socketDir, workDir, options, reporting } = run
   const folders = ['-b', old.binDir, '-B', next.binDir, '-d', old.dataDir, '-D', next.dataDir, '-s', socketDir]
   const argv = [join(next.binDir, 'pg_upgrade'), ...folders, '-U', superuser, '--link', ...options]
   // The shell runs pg_upgrade in `workDir`, and merges its stderr into its stdout.
   const command = ['sh', '-c', 'cd "$0" && exec "$@" 2>&1', workDir, ...argv]
-  const progress = watch && new PgUpgradeProgress({ old: old.dataDir, new: next.dataDir }, watch.onProgress)
+  const progress = reporting && new PgUpgradeProgress({ old: old.dataDir, new: next.dataDir }, reporting.onProgress)
   const onOutputLine = (line: string): boolean => {
     // The result `false` keeps the line in the output, from which the reason for a failure is taken.
     progress?.onLine(line)
@@ -138,8 +148,8 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
     runTool(command, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine })
   // A clone has a marker file that keeps it from archiving into its source's repository. pg_upgrade copies no unknown file, so that is done here.
   await carryMarkToUpgradedData(old.dataDir, next.dataDir)
-  const upgraded = await (watch && progress
-    ? whileMeasuring(watch.clock, (ended) => progress.measure(ended), work)
+  const upgraded = await (reporting && progress
+    ? whileMeasuring(reporting.clock, (ended) => progress.measure(ended), work)
     : work())
   if (upgraded.kind === 'done') return null
   // A failed check lists the refused objects in a file. After any other failure, the first error in pg_upgrade's logs is preferred to its output.
@@ -148,20 +158,18 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   return `pg_upgrade: ${objects === null ? ((await firstError(logs)) ?? upgraded.reason) : `${upgraded.reason} ${objects}`}`
 }
 
-function initdbOptions(initdbFacts: JsonObject, { major }: Installation): readonly string[] {
-  const database = isObject(initdbFacts['database']) ? initdbFacts['database'] : {}
-  const { datcollate, datctype, datlocprovider, datlocale, daticulocale } = database
+function initdbOptions({ hasChecksums, segmentMegabytes, encoding, template0 }: InitdbFacts, { major }: Installation): readonly string[] {
+  const { datcollate, datctype, datlocprovider, datlocale, daticulocale } = template0
   const provider = datlocprovider === 'i' ? 'icu' : datlocprovider === 'b' ? 'builtin' : 'libc'
   // PostgreSQL 17 renamed the column `daticulocale` to `datlocale`.
-  const locale = datlocale ?? daticulocale
-  const hasChecksums = initdbFacts['checksums'] === 'on'
+  const locale = datlocale ?? daticulocale ?? ''
   return [
     '--no-sync',
-    `--encoding=${textForm(initdbFacts['encoding'] ?? '')}`,
-    `--lc-collate=${textForm(datcollate ?? '')}`,
-    `--lc-ctype=${textForm(datctype ?? '')}`,
-    `--wal-segsize=${textForm(initdbFacts['segment'] ?? '')}`,
-    ...(provider === 'libc' ? [] : [`--locale-provider=${provider}`, `--${provider}-locale=${textForm(locale ?? '')}`]),
+    `--encoding=${encoding}`,
+    `--lc-collate=${datcollate}`,
+    `--lc-ctype=${datctype}`,
+    `--wal-segsize=${segmentMegabytes}`,
+    ...(provider === 'libc' ? [] : [`--locale-provider=${provider}`, `--${provider}-locale=${locale}`]),
     // From PostgreSQL 18 on, initdb enables checksums by default.
     ...(hasChecksums ? ['--data-checksums'] : major >= 18 ? ['--no-data-checksums'] : []),
   ]

@@ -12,10 +12,9 @@ import { startIsolated } from '../../pg-tools/isolation.ts'
 import { sessionEnvironment } from '../../pg-tools/session-environment.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import type { Login } from '../check/schema-trial.ts'
+import { type Login, loginArguments } from '../login.ts'
 import type { Installation } from '../check/target.ts'
-import type { Server } from '../server.ts'
+import { queryValue, type Server } from '../server.ts'
 import { recoverTo, takeBaseCopy } from './base-copy.ts'
 import { dropTemporarySettings, upgradeCopy } from './convert.ts'
 import { logFiles, withKeptLogs } from './logs.ts'
@@ -64,14 +63,6 @@ const PORT = '5432'
 export async function makeNewData(request: NewDataRequest, clock: Clock, signal: AbortSignal): Promise<NewData> {
   const { from, old, target, user, dataDir, workDir, position, finish, reindexes, onStep, onProgress } = request
   const steps: Step[] = []
-  const runStep = async (name: string, work: () => Promise<string | null>): Promise<string | null> => {
-    onStep(name)
-    onProgress?.(name)
-    const began = clock.now()
-    const problem = await work()
-    steps.push({ name, tookMs: elapsedMs(began, clock.now()) })
-    return problem
-  }
   await rm(workDir, { recursive: true, force: true })
   await makeFolder(workDir)
   // The copy can trust every local client, because it listens on no TCP port, only on a socket in a temporary folder.
@@ -104,7 +95,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
         'pg_upgrade',
         async () => {
           const converted = await upgradeCopy(
-            { old: copy, target, dataDir, watch: onProgress && { clock, onProgress } },
+            { old: copy, target, dataDir, reporting: onProgress && { clock, onProgress } },
             user,
             signal,
           )
@@ -118,7 +109,8 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       ['check', () => inNewServer(() => finish(newServer, superuser))],
     ]
     const runClientTool = async (program: string, ...options: readonly string[]): Promise<string | null> => {
-      const argv = [join(target.binDir, program), '-h', socketDir, '-p', PORT, '-U', superuser, '-w', '-q', ...options]
+      const login = loginArguments({ host: socketDir, port: PORT, user: superuser })
+      const argv = [join(target.binDir, program), ...login, '-q', ...options]
       const done = await runTool(argv, {
         limitMs: DAY_MS,
         signal,
@@ -136,7 +128,11 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
     }
     try {
       for (const [name, work] of plan) {
-        const problem = await runStep(name, work)
+        onStep(name)
+        onProgress?.(name)
+        const began = clock.now()
+        const problem = await work()
+        steps.push({ name, tookMs: elapsedMs(began, clock.now()) })
         if (signal.aborted) return { kind: 'failed', step: name, reason: 'cancelled' }
         if (problem === null) continue
         const logs = await logFiles([workDir, socketDir], dataDir)
@@ -160,7 +156,6 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
 export async function copyAccessFiles(from: Server, dataDir: string): Promise<void> {
   for (const kind of ['hba', 'ident']) {
     const sql = `SELECT encode(pg_catalog.pg_read_binary_file(current_setting('${kind}_file')), 'hex')`
-    const [row] = await from.rows(MAINTENANCE_DATABASE, sql)
-    await writeFile(join(dataDir, `pg_${kind}.conf`), Buffer.from(row?.[0] ?? '', 'hex'))
+    await writeFile(join(dataDir, `pg_${kind}.conf`), Buffer.from((await queryValue(from, sql)) ?? '', 'hex'))
   }
 }

@@ -1,13 +1,9 @@
-/**
- * Checks before an upgrade that the server's limits suffice: slots, WAL senders, workers, replication origins and
- * locks. The functions return findings for `upgrade check`, in which `blocker` makes an error and `caveat` a warning.
- * Their first argument is the database, or `null` for the whole cluster.
- */
+// The findings of `upgrade check` about the server's limits: slots, WAL senders, workers, replication origins and locks.
 import { configuredLocks, MAX_LOCKS, needsMoreLocks } from '../../cluster/settings/lock-table.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 import type { Capacity, SourceFacts, TargetFacts } from './facts.ts'
-import { blocker, caveat, count, type Finding } from './finding.ts'
+import { blocker, warning, count, type Finding } from './finding.ts'
 
 // Each database needs a slot and a WAL sender on the publisher, and a worker and a replication origin on the subscriber.
 
@@ -102,7 +98,7 @@ export function inPlaceLockFindings(
   const locks = configuredLocks(parameters)
   if (!locks || !needsMoreLocks(Math.floor(source.version / 10_000), target.major)) return []
   return [
-    caveat(
+    warning(
       null,
       `${MAX_LOCKS} is ${locks.value}, and with that value PostgreSQL ${target.major} holds about half as many locks`,
       [

@@ -6,10 +6,9 @@
 /** What one cluster of a logical upgrade has and the other lacks, as lines that a user can read. */
 export interface Differences {
   readonly database: string | null
-  /** The lines that only the cluster that serves the clients has. */
-  readonly onlyThere: readonly string[]
-  /** The lines that only the subscribing cluster has. */
-  readonly onlyHere: readonly string[]
+  /** The publisher is the cluster that serves the clients. */
+  readonly onlyOnPublisher: readonly string[]
+  readonly onlyOnSubscriber: readonly string[]
 }
 
 /** Compares the definitions of both clusters line by line. Any difference would affect the clients after the cutover. */
@@ -18,10 +17,10 @@ export function differencesOf(
   publisher: readonly string[],
   subscriber: readonly string[],
 ): Differences | null {
-  const [known, own] = [new Set(publisher), new Set(subscriber)]
-  const onlyThere = publisher.filter((line) => !own.has(line))
-  const onlyHere = subscriber.filter((line) => !known.has(line))
-  return onlyThere.length + onlyHere.length === 0 ? null : { database, onlyThere, onlyHere }
+  const [published, subscribed] = [new Set(publisher), new Set(subscriber)]
+  const onlyOnPublisher = publisher.filter((line) => !subscribed.has(line))
+  const onlyOnSubscriber = subscriber.filter((line) => !published.has(line))
+  return onlyOnPublisher.length + onlyOnSubscriber.length === 0 ? null : { database, onlyOnPublisher, onlyOnSubscriber }
 }
 
 /** One object as its server prints it. */

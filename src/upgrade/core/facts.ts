@@ -7,7 +7,7 @@ import * as s from '../../cluster/text/schema.ts'
 const text = s.or(s.anyText, '')
 const number = s.or(s.number, 0)
 
-/** Lists of names are cut to this length. Their full count is still reported, except for the tables in `without_key`. */
+/** Lists of names are cut to this length. Their full count is still reported, except for `tablesWithoutKey`. */
 export const NAMES_MAX = 100
 
 /** A table without a usable replica identity, so that a replicated `UPDATE` cannot say which row it means. */
@@ -20,7 +20,7 @@ export const TableWithoutKey = s.lazy(() =>
     /** The number of rows that were updated or deleted since the statistics began. */
     changes: number,
     /** A column without an equality operator, such as one of type json. With such a column, `REPLICA IDENTITY FULL` does not help. */
-    incomparableColumn: s.named('incomparable', s.orNull(s.text)),
+    incomparableColumn: s.orNull(s.text),
   }),
 )
 
@@ -44,12 +44,12 @@ export const PathFunction = s.lazy(() =>
 export type DatabaseFacts = s.Output<typeof DatabaseContents> & { readonly name: string; readonly bytes: number }
 export const DatabaseContents = s.lazy(() =>
   s.snakeCase({
-    tablesWithoutKey: s.named('without_key', s.listOf(TableWithoutKey)),
+    tablesWithoutKey: s.listOf(TableWithoutKey),
     largeObjects: number,
-    unloggedTables: s.named('unlogged', namesOrNone),
-    materializedViews: s.named('materialized', namesOrNone),
+    unloggedTables: namesOrNone,
+    materializedViews: namesOrNone,
     /** Triggers that fire for replicated rows too. */
-    eagerTriggers: s.named('triggers', namesOrNone),
+    replicaTriggers: namesOrNone,
     /** Tables whose row-level security also applies to their owner. */
     forcedPolicies: namesOrNone,
     /** Tables with a generated column in their key. */
@@ -60,7 +60,7 @@ export const DatabaseContents = s.lazy(() =>
     /** Columns and indexes with results of functions that change between major versions. */
     versionDependent: namesOrNone,
     /** Tables to which a foreign key of a partitioned table refers. */
-    referredByPartitioned: s.named('referred', namesOrNone),
+    referredByPartitioned: namesOrNone,
     extensions: s.listOf(text),
     subscriptions: namesOrNone,
     /** Indexes whose order depends on a collation of the operating system. */
@@ -79,12 +79,12 @@ export const Capacity = s.lazy(() =>
     maxSenders: number,
     usedSenders: number,
     /** The limit on logical replication workers. */
-    maxWorkers: s.named('workers', number),
-    maxProcesses: s.named('processes', number),
+    maxWorkers: number,
+    maxProcesses: number,
     /** The number of background workers that extensions use. */
     usedProcesses: number,
     /** It is `null` before 18, where `maxSlots` limits the replication origins. */
-    maxOrigins: s.named('origins', s.orNull(s.number)),
+    maxOrigins: s.orNull(s.number),
   }),
 )
 
@@ -100,10 +100,10 @@ export const ClusterContents = s.lazy(() =>
     walLevel: text,
     tablespaces: namesOrNone,
     /** The logical slots of other consumers, such as Debezium. */
-    consumers: namesOrNone,
-    preparedTransactions: s.named('prepared', namesOrNone),
+    logicalSlots: namesOrNone,
+    preparedTransactions: namesOrNone,
     /** The age of the oldest open transaction of a client. */
-    oldestTransactionSeconds: s.named('oldest', number),
+    oldestTransactionSeconds: number,
     /** The superuser roles under which clients are connected over the network. */
     superusers: namesOrNone,
     /** The version of the C library that sorts the text of the databases, or `null` if the server reports none. */

@@ -18,7 +18,7 @@ export function blocker(database: string | null, text: string, todo: readonly st
   return { severity: 'error', database, text, todo }
 }
 
-export function caveat(database: string | null, text: string, todo: readonly string[]): Finding {
+export function warning(database: string | null, text: string, todo: readonly string[]): Finding {
   return { severity: 'warning', database, text, todo }
 }
 

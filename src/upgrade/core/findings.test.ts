@@ -13,7 +13,7 @@ const APP: DatabaseFacts = {
   largeObjects: 0,
   unloggedTables: NONE,
   materializedViews: NONE,
-  eagerTriggers: NONE,
+  replicaTriggers: NONE,
   forcedPolicies: NONE,
   pathFunctions: [],
   versionDependent: NONE,
@@ -37,7 +37,7 @@ const SOURCE: SourceFacts = {
   usedProcesses: 1,
   maxOrigins: null,
   tablespaces: NONE,
-  consumers: NONE,
+  logicalSlots: NONE,
   preparedTransactions: NONE,
   oldestTransactionSeconds: 1,
   superusers: NONE,
@@ -150,7 +150,7 @@ const CASES: readonly Case[] = [
   [
     'logical slots of other consumers',
     { severity: 'warning', text: /logical slots: debezium/ },
-    { consumers: some('debezium') },
+    { logicalSlots: some('debezium') },
   ],
   [
     'clients that are superusers',
@@ -172,7 +172,7 @@ const CASES: readonly Case[] = [
   [
     'triggers that fire for replicated rows',
     { severity: 'error', text: /second time .*: t on x/ },
-    within({ eagerTriggers: some('t on x') }),
+    within({ replicaTriggers: some('t on x') }),
   ],
   [
     'a subscription to another database',
@@ -253,7 +253,7 @@ test('a large table without a key that is updated often gets a warning in additi
 
 test('errors come before warnings, and a version that is not installed is an error', () => {
   const missing: TargetFacts = { kind: 'missing', major: 17, searched: ['/usr/lib/postgresql/17/bin'] }
-  const found = findingsOf({ ...SOURCE, consumers: some('debezium') }, missing)
+  const found = findingsOf({ ...SOURCE, logicalSlots: some('debezium') }, missing)
   assert.match(found[0]?.text ?? '', /not installed on this host: \/usr\/lib\/postgresql\/17\/bin/)
   assert.equal(found[1]?.severity, 'warning')
 })
@@ -270,7 +270,7 @@ const NOTHING = { slots: [], parameters: {} }
 const NEXT = { ...TARGET, major: 18 }
 
 test('for an upgrade in place from 17 or later, a logical slot is reported as kept unless it is invalid or may have unread changes; from older versions, as lost', () => {
-  const source = { ...SOURCE, version: 170_012, consumers: some('cdc') }
+  const source = { ...SOURCE, version: 170_012, logicalSlots: some('cdc') }
   const verdicts: Readonly<Record<SlotFacts['state'], RegExp>> = {
     read: /^warning .* cdc is kept/,
     'caught up': /^warning .* cdc is kept, but .* any commit/,

@@ -1,11 +1,9 @@
 /*
- * Turns the facts about a cluster and the new major version into the findings of `upgrade check`. Each `of…` function judges one subject. `blocker`
- * makes an error, which blocks the upgrade, and `caveat` makes a warning. Both take the database (`null` for the whole cluster), the text and the
- * remedies.
+ * Turns the facts about a cluster and the new major version into the findings of `upgrade check`. Each `of…` function judges one subject.
  */
 import { capacityFindings, inPlaceLockFindings, inPlaceOriginFindings } from './capacity.ts'
 import type { DatabaseFacts, InPlaceFacts, SourceFacts, TargetFacts, TrialError } from './facts.ts'
-import { blocker, caveat, count, type Finding, nameListText } from './finding.ts'
+import { blocker, warning, count, type Finding, nameListText } from './finding.ts'
 import { lostSlotFindings, migratedSlotFindings, SLOTS_CARRIED_FROM } from './slots.ts'
 
 const OLD_TRANSACTION_S = 300
@@ -57,7 +55,7 @@ export function findingsInPlace(source: SourceFacts, target: TargetFacts, more: 
       ofSearchPath(database, 'warning', 'From PostgreSQL 17 on, ANALYZE'),
     ),
     ...subscribers.map(({ name, subscriptions }) =>
-      caveat(
+      warning(
         name,
         `pg_upgrade keeps the state of subscriptions only from PostgreSQL 17 on: ${nameListText(subscriptions)}`,
         [
@@ -73,26 +71,22 @@ function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] 
   const currentMajor = Math.floor(source.version / 10_000)
   if (currentMajor >= target.major)
     return [blocker(null, `The cluster has PostgreSQL ${currentMajor} already`, ['Name a newer one: --to'])]
-  if (currentMajor < 10)
-    return [blocker(null, `PostgreSQL ${currentMajor} cannot replicate tables`, ['Use pg_upgrade itself'])]
   if (target.kind === 'missing')
     return [
       blocker(null, `PostgreSQL ${target.major} is not installed on this host: ${target.searched.join(', ')}`, [
         `Install it, or name its directory: --bin-dir. On Debian: apt-get install postgresql-${target.major}`,
       ]),
     ]
-  const found: Finding[] = []
   const { trial } = target
-  if (trial?.kind === 'tried') found.push(...ofTrial(trial.errors, target.release))
-  if (trial?.kind === 'impossible')
-    found.push(
-      trial.isInitdbBroken
-        ? blocker(null, `initdb of PostgreSQL ${target.major} fails on this host: ${trial.reason}`, [
-            'Repair that installation, or name another: --bin-dir',
-          ])
-        : caveat(null, `The schema restore was not tested: ${trial.reason}`, []),
-    )
-  return found
+  if (trial === null) return []
+  if (trial.kind === 'tried') return ofTrial(trial.errors, target.release)
+  return [
+    trial.isInitdbBroken
+      ? blocker(null, `initdb of PostgreSQL ${target.major} fails on this host: ${trial.reason}`, [
+          'Repair that installation, or name another: --bin-dir',
+        ])
+      : warning(null, `The schema restore was not tested: ${trial.reason}`, []),
+  ]
 }
 
 function ofLibraries(target: TargetFacts, severity: Finding['severity'], todo: string): readonly Finding[] {
@@ -112,7 +106,7 @@ function ofTrial(errors: readonly TrialError[], release: string): readonly Findi
     'Install a newer minor release of the new version. If you set this option yourself, RESET it',
   ])
   const others = errors
-    .filter((error) => !unknown.includes(error))
+    .filter((one) => !unknown.includes(one))
     .map(({ database, message }) =>
       blocker(database, `Schema restore failed on PostgreSQL ${release}: ${message}`, [
         'Change or drop what it names. If it names nothing that you have made, install a newer minor release',
@@ -125,7 +119,7 @@ function ofTrial(errors: readonly TrialError[], release: string): readonly Findi
 function ofStoredResults({ name, versionDependent }: DatabaseFacts): readonly Finding[] {
   if (versionDependent.count === 0) return []
   return [
-    caveat(
+    warning(
       name,
       `Text search, unaccent and Unicode functions can give other results in the new version. Stored results: ${nameListText(versionDependent)}`,
       ['After the upgrade, compute these columns again with UPDATE, and REINDEX these indexes'],
@@ -140,7 +134,7 @@ function ofStoredResults({ name, versionDependent }: DatabaseFacts): readonly Fi
 function ofTruncate({ name, referredByPartitioned }: DatabaseFacts): readonly Finding[] {
   if (referredByPartitioned.count === 0) return []
   return [
-    caveat(
+    warning(
       name,
       `TRUNCATE stops replication if a partitioned table refers to the table: ${nameListText(referredByPartitioned)}`,
       ['Until the upgrade is finished, use TRUNCATE ... CASCADE or DELETE'],
@@ -156,7 +150,7 @@ function ofCollation(source: SourceFacts, target: TargetFacts, todo: string): re
   for (const { name, icuIndexes } of source.databases)
     if (trial?.kind === 'tried' && trial.icuVersion !== source.icuVersion && icuIndexes.count > 0)
       found.push(
-        caveat(
+        warning(
           name,
           `Text sorts by ICU ${source.icuVersion} now, and by ${trial.icuVersion} then. These indexes may be wrong: ${nameListText(icuIndexes)}`,
           [todo],
@@ -169,7 +163,7 @@ function ofCollation(source: SourceFacts, target: TargetFacts, todo: string): re
     source.collationVersion !== target.collationVersion
   if (isSortedAnew && indexes > 0)
     found.push(
-      caveat(
+      warning(
         null,
         `Text sorts differently on this host (C library ${source.collationVersion} there, ${target.collationVersion} here): ${count(indexes, 'index', 'indexes')} would be wrong`,
         [todo],
@@ -190,13 +184,13 @@ function ofServer(source: SourceFacts): readonly Finding[] {
   found.push(...capacityFindings(source), ...ofCommonBlockers(source), ...lostSlotFindings(source))
   if (source.superusers.count > 0)
     found.push(
-      caveat(null, `Clients are connected as superusers: ${nameListText(source.superusers)}`, [
+      warning(null, `Clients are connected as superusers: ${nameListText(source.superusers)}`, [
         'Nothing keeps a superuser out of the closed cluster. Give applications roles of their own',
       ]),
     )
   if (source.oldestTransactionSeconds > OLD_TRANSACTION_S)
     found.push(
-      caveat(null, `A transaction has been open for ${source.oldestTransactionSeconds} s`, [
+      warning(null, `A transaction has been open for ${source.oldestTransactionSeconds} s`, [
         'Preparing waits for its end, and so would clients during the switch',
       ]),
     )
@@ -223,7 +217,7 @@ function ofCommonBlockers(source: SourceFacts): readonly Finding[] {
 
 /** Judges the objects of one database that logical replication cannot carry, or carries wrongly. */
 function ofDatabase(database: DatabaseFacts): readonly Finding[] {
-  const { name, tablesWithoutKey, largeObjects, unloggedTables, materializedViews, eagerTriggers, subscriptions } =
+  const { name, tablesWithoutKey, largeObjects, unloggedTables, materializedViews, replicaTriggers, subscriptions } =
     database
   const found: Finding[] = []
   if (tablesWithoutKey.length > 0) {
@@ -241,7 +235,7 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
     const slow = tablesWithoutKey.filter(({ bytes, changes }) => bytes > LARGE_BYTES && changes > MANY_CHANGES)
     if (slow.length > 0)
       found.push(
-        caveat(name, `Large tables without a key have many changes: ${slow.map((table) => table.name).join(', ')}`, [
+        warning(name, `Large tables without a key have many changes: ${slow.map((table) => table.name).join(', ')}`, [
           'The new version may not keep up. Give them a primary key',
         ]),
       )
@@ -252,9 +246,9 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
         'Upgrade in place, or move them into a column: SELECT lo_get(oid). Orphans: vacuumlo',
       ]),
     )
-  if (eagerTriggers.count > 0)
+  if (replicaTriggers.count > 0)
     found.push(
-      blocker(name, `Triggers would fire a second time for replicated rows: ${nameListText(eagerTriggers)}`, [
+      blocker(name, `Triggers would fire a second time for replicated rows: ${nameListText(replicaTriggers)}`, [
         'ALTER TABLE ... ENABLE TRIGGER, or ALTER EVENT TRIGGER ... ENABLE, without ALWAYS or REPLICA',
       ]),
     )
@@ -266,11 +260,11 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
     )
   if (unloggedTables.count > 0)
     found.push(
-      caveat(name, `Unlogged tables will be empty: ${nameListText(unloggedTables)}`, ['Fill them after the switch']),
+      warning(name, `Unlogged tables will be empty: ${nameListText(unloggedTables)}`, ['Fill them after the switch']),
     )
   if (materializedViews.count > 0)
     found.push(
-      caveat(name, `Materialized views will be as old as the copy: ${nameListText(materializedViews)}`, [
+      warning(name, `Materialized views will be as old as the copy: ${nameListText(materializedViews)}`, [
         'REFRESH MATERIALIZED VIEW after the switch',
       ]),
     )
@@ -317,18 +311,14 @@ function ofSearchPath(
 }
 
 function ofExtensions({ name, extensions }: DatabaseFacts, target: TargetFacts): readonly Finding[] {
-  const found: Finding[] = []
-  if (target.kind === 'installed' && target.extensions !== null) {
-    const { extensions: available } = target
-    const missing = extensions.filter((extension) => !available.includes(extension))
-    if (missing.length > 0)
-      found.push(
-        blocker(name, `PostgreSQL ${target.major} on this host lacks the extensions ${missing.join(', ')}`, [
-          `Install them, or DROP EXTENSION. On Debian: apt-cache search postgresql-${target.major}`,
-        ]),
-      )
-  }
-  return found
+  const available = target.kind === 'installed' ? target.extensions : null
+  const missing = available ? extensions.filter((extension) => !available.includes(extension)) : []
+  if (missing.length === 0) return []
+  return [
+    blocker(name, `PostgreSQL ${target.major} on this host lacks the extensions ${missing.join(', ')}`, [
+      `Install them, or DROP EXTENSION. On Debian: apt-cache search postgresql-${target.major}`,
+    ]),
+  ]
 }
 
 /** Warns of extensions that create tables or run jobs by themselves during a logical upgrade. */
@@ -337,18 +327,18 @@ function ofJobs({ name, extensions }: DatabaseFacts): readonly Finding[] {
   const managers = extensions.filter((extension) => PARTITION_MANAGERS.includes(extension))
   if (managers.length > 0)
     found.push(
-      caveat(name, `${managers.join(', ')} makes tables by itself`, [
+      warning(name, `${managers.join(', ')} makes tables by itself`, [
         'Make the partitions of the next days ahead: no table can be made between prepare and finish',
       ]),
     )
   if (extensions.includes('pg_cron'))
     found.push(
-      caveat(name, 'pg_cron runs jobs only on the cluster that has the clients, and each job stores its port', [
+      warning(name, 'pg_cron runs jobs only on the cluster that has the clients, and each job stores its port', [
         'If the clusters have different ports, after each cutover: UPDATE cron.job SET nodeport = PORT',
         'Before pg_cron 1.6.1, restart the leader after a rollback or an aborted cutover, or no job runs',
       ]),
     )
   if (extensions.includes('pg_timetable'))
-    found.push(caveat(name, 'pg_timetable runs jobs', ['Switch the jobs off on the new version until the switch']))
+    found.push(warning(name, 'pg_timetable runs jobs', ['Switch the jobs off on the new version until the switch']))
   return found
 }

@@ -1,5 +1,4 @@
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { sectionOf } from '../../cluster/text/json.ts'
+import { type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 
 /** The parts of a cluster's setup that `upgrade member` does not copy. */
 export interface Setup {

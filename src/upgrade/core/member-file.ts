@@ -3,8 +3,7 @@
  * of a new member from an old member's, with a scope, name, ports and data directory of its own.
  */
 import { needsMoreLocks, withDoubledLocks } from '../../cluster/settings/lock-table.ts'
-import type { Json, JsonObject } from '../../cluster/text/json.ts'
-import { sectionOf } from '../../cluster/text/json.ts'
+import { type Json, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { MAX_ORIGINS_PARAMETER, ORIGINS_FIRST_MAJOR, originsFor } from './capacity.ts'
 import { slotSection } from './settings.ts'

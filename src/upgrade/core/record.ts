@@ -9,6 +9,9 @@ import * as s from '../../cluster/text/schema.ts'
 /** A side is one of the two clusters. It is open while it accepts clients, and closed otherwise. */
 export type Side = 'old' | 'new'
 
+/** Maps each database to its logical slot, which has the same name in both clusters. */
+export type Slots = Readonly<Record<string, string>>
+
 /**
  * The upgrade record: the section `upgrade` in the dynamic configuration of the old cluster. It alone says which cluster accepts clients. It is
  * changed only by compare-and-set, and each change increments `step`.
@@ -30,14 +33,13 @@ export const UpgradeSection = s.lazy(() =>
      * ends.
      */
     isMoving: s.named('moving', s.boolean),
-    /** The slot of each database. It has the same name in both clusters. */
     slots: v.pipe(
       s.goodValues(s.text),
       v.check((slots) => Object.values(slots).every((slot) => SLOT.test(slot))),
     ),
     /** No rollback is possible any more, and neither cluster replicates from the other. */
     isFinished: s.named('finished', s.sparse(s.flag)),
-    /** The `step` at which the clients came to their present cluster. Earlier releases drop this field whenever they write the record. */
+    /** The `step` at which the clients came to their present cluster. */
     clientsSince: s.orAbsent(s.number),
     /** The name by which routers know the cluster, if an earlier upgrade has left them with another name than its scope. */
     routedAs: s.sparse(s.orAbsent(s.text)),

@@ -1,17 +1,17 @@
 /*
- * The findings of `upgrade check` about the logical slots of other consumers, such as Debezium. `stops` makes an error, and `caveat` a warning.
+ * The findings of `upgrade check` about the logical slots of other consumers, such as Debezium.
  */
 import type { SlotFacts, SourceFacts } from './facts.ts'
-import { blocker, caveat, type Finding, nameListText } from './finding.ts'
+import { blocker, warning, type Finding, nameListText } from './finding.ts'
 
 /** pg_upgrade migrates the logical slots of a cluster of this version or later. It refuses any slot that has unread changes. */
 export const SLOTS_CARRIED_FROM = 170_000
 
 /** Warns that the slots will be gone, as they are after a logical upgrade or after pg_upgrade of a version before 17. */
-export function lostSlotFindings({ consumers }: SourceFacts): readonly Finding[] {
-  if (consumers.count === 0) return []
+export function lostSlotFindings({ logicalSlots }: SourceFacts): readonly Finding[] {
+  if (logicalSlots.count === 0) return []
   return [
-    caveat(null, `Other consumers use logical slots: ${nameListText(consumers)}`, [
+    warning(null, `Other consumers use logical slots: ${nameListText(logicalSlots)}`, [
       'They do not move. Recreate them on the new version after the switch, before clients write',
     ]),
   ]
@@ -27,11 +27,11 @@ export function migratedSlotFindings(slots: readonly SlotFacts[]): readonly Find
     const todo = 'Start its consumer, and leave it connected. Dropping the slot loses the changes that it holds'
     switch (state) {
       case 'read':
-        return caveat(database, `${slot} is kept. The primary stops only when its consumer has read everything`, [
+        return warning(database, `${slot} is kept. The primary stops only when its consumer has read everything`, [
           'Leave the consumer connected, and let it catch up first',
         ])
       case 'caught up':
-        return caveat(
+        return warning(
           database,
           `${slot} is kept, but has no consumer: any commit in this database aborts the upgrade`,
           ['Start its consumer, or stop all writes to this database'],

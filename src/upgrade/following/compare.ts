@@ -1,12 +1,12 @@
 /*
  * Logical replication carries no schema changes. So before the cutover of a logical upgrade, the definitions of both clusters are compared, and so is
- * the list of replicated ("followed") tables. `there` is the cluster that serves the clients, and `here` the one that subscribes to it.
+ * the list of replicated tables. The publisher is the cluster that serves the clients.
  */
-import { type Json, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { type Definition, type Differences, differencesOf, lookalikes, unmatched } from '../core/differences.ts'
-import { COMPARISON_SETTINGS, type Server, versionOf } from '../server.ts'
+import { COMPARISON_SETTINGS, MAINTENANCE_DATABASE, queryColumn, type Server, versionOf } from '../server.ts'
 import { clusterDefinitions, databaseDefinitions, digest, SEMANTIC_SETTINGS, USER_SCHEMA } from './definitions.ts'
 import { UPGRADE_ROLE } from './side.ts'
 
@@ -29,81 +29,70 @@ const UNREPLICATED_TABLES = `SELECT format('rows of %s are not followed', class.
 /**
  * Compares the two clusters of a logical upgrade, except for their rows. `databases` are those that the upgrade replicates, and `agents` the roles
  * that each cluster's agents create by themselves.
- * @param there the cluster that serves the clients
- * @param here the subscribing cluster
  */
 export async function compareSides(
-  there: Server,
-  here: Server,
+  publisher: Server,
+  subscriber: Server,
   { databases, agents }: { readonly databases: readonly string[]; readonly agents: readonly string[] },
 ): Promise<readonly Differences[]> {
-  const [versionThere, versionHere] = await Promise.all([versionOf(there), versionOf(here)])
+  const [publisherVersion, subscriberVersion] = await Promise.all([versionOf(publisher), versionOf(subscriber)])
   // Compares the objects of one database, or with `null` those of the whole cluster, such as roles.
   const compare = async (database: string | null, sql: (version: number) => string): Promise<Differences | null> => {
     const where = database ?? MAINTENANCE_DATABASE
     const [one, other] = await Promise.all([
-      definitionsOf(there, where, sql(versionThere)),
-      definitionsOf(here, where, sql(versionHere)),
+      definitionsOf(publisher, where, sql(publisherVersion)),
+      definitionsOf(subscriber, where, sql(subscriberVersion)),
     ])
-    const [onlyThere, onlyHere] = [unmatched(one, other), unmatched(other, one)]
+    const [onlyOnPublisher, onlyOnSubscriber] = [unmatched(one, other), unmatched(other, one)]
     // Two versions may print one definition differently. So pairs that look alike are created on the newer server, by their `probe` statements, and
     // are compared as it prints them.
-    const pairs = lookalikes(onlyThere, onlyHere)
+    const pairs = lookalikes(onlyOnPublisher, onlyOnSubscriber)
     const probes = pairs.map(([first, second]) => [first.probe ?? '', second.probe ?? ''] as const)
-    const verdicts = await areDefinitionsEqual(versionThere > versionHere ? there : here, where, probes)
+    const verdicts = await areDefinitionsEqual(publisherVersion > subscriberVersion ? publisher : subscriber, where, probes)
     const equalDefinitions = new Set(pairs.filter((_, i) => verdicts[i]).flat())
     const lines = (all: readonly Definition[]): readonly string[] =>
       all.filter((own) => !equalDefinitions.has(own)).map(({ line }) => line)
-    return differencesOf(database, lines(onlyThere), lines(onlyHere))
+    return differencesOf(database, lines(onlyOnPublisher), lines(onlyOnSubscriber))
   }
   const found = [await compare(null, (version) => clusterDefinitions(agents, version))]
-  const addedDatabases = texts(await there.rows(MAINTENANCE_DATABASE, DATABASES)).filter(
+  const addedDatabases = (await queryColumn(publisher, DATABASES)).filter(
     (name) => !databases.includes(name),
   )
   for (const name of addedDatabases)
     found.push(differencesOf(name, [`rows of database ${name}, which is newer than the upgrade`], []))
-  for (const database of new Set([...databases, ...(await sharedTemplates(there, here))]))
+  for (const database of new Set([...databases, ...(await sharedTemplates(publisher, subscriber))]))
     found.push(await compare(database, () => databaseDefinitions(agents)))
-  for (const database of databases) found.push(differencesOf(database, [], await unreplicatedTables(here, database)))
+  for (const database of databases) found.push(differencesOf(database, [], await unreplicatedTables(subscriber, database)))
   return found.filter((one) => one !== null)
 }
 
 /** @returns a line for each table that the subscription on this server does not know, or has not finished copying */
-export async function unreplicatedTables(server: Server, database: string): Promise<readonly string[]> {
-  return texts(await server.rows(database, UNREPLICATED_TABLES))
+export function unreplicatedTables(server: Server, database: string): Promise<readonly string[]> {
+  return queryColumn(server, UNREPLICATED_TABLES, database)
 }
 
 /**
  * Returns the template databases that both clusters have. They are copied once and not replicated.
  * @throws {ServerRefused}
  */
-export async function sharedTemplates(there: Server, here: Server): Promise<readonly string[]> {
-  const known = texts(await here.rows(MAINTENANCE_DATABASE, TEMPLATES))
-  return texts(await there.rows(MAINTENANCE_DATABASE, TEMPLATES)).filter((name) => known.includes(name))
+export async function sharedTemplates(publisher: Server, subscriber: Server): Promise<readonly string[]> {
+  const known = await queryColumn(subscriber, TEMPLATES)
+  return (await queryColumn(publisher, TEMPLATES)).filter((name) => known.includes(name))
 }
 
 async function definitionsOf(server: Server, database: string, sql: string): Promise<readonly Definition[]> {
   return (await server.rows(database, `${COMPARISON_SETTINGS}; ${sql}`)).map(([line, printed, probe]) => {
-    const list = parseJson(printed ?? '[]')
-    const pieces = Array.isArray(list) ? (list as readonly Json[]).filter((piece) => typeof piece === 'string') : []
+    const pieces = s.read(s.goodItems(s.text), parseJson(printed ?? '[]')) ?? []
     return { line: String(line), pieces, probe: probe ?? null }
   })
 }
-
-function texts(rows: Awaited<ReturnType<Server['rows']>>): string[] {
-  return rows.flatMap(([line]) => (line ? [line] : []))
-}
-
-/*
- * A logical upgrade has to know whether both clusters define a view, a rule or a function alike. Their texts cannot be compared directly: two major
- * versions print the same definition differently, and so does one version after a dump and a restore.
- */
 
 /** Each statement is a subtransaction, and more than 64 of them in one transaction slow the standbys down. */
 const PAIRS_AT_ONCE = 25
 
 /**
- * Lets one server create both objects of each pair, and compares the definitions as that server prints them. The temporary objects are rolled back,
+ * Two major versions print the same view, rule or function differently, and so does one version after a dump and a restore.
+ * So this lets one server create both objects of each pair, and compares the definitions as that server prints them. The temporary objects are rolled back,
  * and no query or function body in them is run.
  * @param pairs statements that create a temporary view, rule or function; a view or a rule must belong to the relation `pg_temp.probe`
  * @returns for each pair whether both define the same. It is also false if the server refuses one

@@ -162,7 +162,7 @@ test('a read-only database stays read-only when the cluster is closed to clients
   const found = await compareSides(old, next, { databases: ['postgres', 'shop'], agents: ['postgres'] })
   const readOnly = await owner.rows('frozen', 'SHOW transaction_read_only')
   assert.deepEqual(
-    [readOnly, found.flatMap(({ onlyThere }) => onlyThere)],
+    [readOnly, found.flatMap(({ onlyOnPublisher }) => onlyOnPublisher)],
     [[['on']], ['rows of database frozen, which is newer than the upgrade']],
   )
 })
@@ -232,7 +232,7 @@ test('the comparison of the two clusters finds an object that has the same name 
   ]
   const compare = async (): Promise<string> =>
     (await compareSides(old, next, { databases: ['shop'], agents: ['postgres'] }))
-      .flatMap(({ onlyThere }) => onlyThere)
+      .flatMap(({ onlyOnPublisher }) => onlyOnPublisher)
       .join('\n')
   const change = async (side: Server): Promise<void> => {
     await side.rows('shop', changes.map(([sql]) => sql).join('; '))

@@ -1,13 +1,14 @@
 /*
  * The logical replication between the two clusters of a logical upgrade: role, publications, slots and subscriptions. The cluster that is closed to
- * clients subscribes to ("follows") the one that serves them, and a cutover or rollback reverses that direction. The upgrade's state is a record in
+ * clients subscribes to the one that serves them, and a cutover or rollback reverses that direction. The upgrade's state is a record in
  * the DCS, whose `step` is a number that grows as the upgrade goes on.
  */
+import type { Slots } from '../core/record.ts'
+import { quotedConninfo } from '../login.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import { type Server } from '../server.ts'
+import { MAINTENANCE_DATABASE, queryColumn, queryValue, type Server } from '../server.ts'
 import { CREATE_DDL_GUARD, DROP_DDL_GUARD } from './guard.ts'
 import { SIDE_COMMENT, SIDE_LOCK, stepGuardSql, UPGRADE_ROLE } from './side.ts'
 
@@ -22,9 +23,6 @@ const TEXT_SETTINGS = [
   'datestyle = iso',
   'intervalstyle = postgres',
 ]
-
-/** Maps each database to the name of its replication slot. */
-type Slots = Readonly<Record<string, string>>
 
 /** The addresses and the login for the members of the other cluster of the upgrade. */
 export interface PeerClusterAccess {
@@ -81,8 +79,7 @@ END $publication$`,
 
 /** @returns the databases whose slot does not exist yet */
 export async function missingSlots(server: Server, slots: Slots): Promise<readonly string[]> {
-  const rows = await server.rows(MAINTENANCE_DATABASE, 'SELECT slot_name FROM pg_catalog.pg_replication_slots')
-  const existing = new Set(rows.map(([name]) => name))
+  const existing = new Set(await queryColumn(server, 'SELECT slot_name FROM pg_catalog.pg_replication_slots'))
   return Object.entries(slots).flatMap(([database, slot]) => (existing.has(slot) ? [] : [database]))
 }
 
@@ -91,8 +88,7 @@ export async function missingSlots(server: Server, slots: Slots): Promise<readon
  * @throws {ServerRefused}
  */
 export async function alignSlots(server: Server, slots: Slots): Promise<string> {
-  const [row] = await server.rows(MAINTENANCE_DATABASE, 'SELECT pg_catalog.pg_current_wal_flush_lsn()')
-  const position = String(row?.[0])
+  const position = String(await queryValue(server, 'SELECT pg_catalog.pg_current_wal_flush_lsn()'))
   for (const [database, slot] of Object.entries(slots))
     await server.rows(database, `SELECT pg_catalog.pg_replication_slot_advance('${slot}', '${position}')`)
   // The recovery of the copy ends only when it sees a record after that LSN, so one is written.
@@ -106,7 +102,7 @@ export async function alignSlots(server: Server, slots: Slots): Promise<string> 
  */
 export async function movedSlots(server: Server, slots: Slots, position: string): Promise<readonly string[]> {
   const sql = `SELECT slot_name FROM pg_catalog.pg_replication_slots WHERE confirmed_flush_lsn > '${position}'`
-  const moved = new Set((await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => name))
+  const moved = new Set(await queryColumn(server, sql))
   return Object.entries(slots).flatMap(([database, slot]) => (moved.has(slot) ? [database] : []))
 }
 
@@ -130,11 +126,11 @@ export async function setPassword(server: Server, secret: string): Promise<void>
   await server.rows(MAINTENANCE_DATABASE, `ALTER ROLE ${NAME} PASSWORD ${quoteLiteral(secret)}`)
 }
 
-/** @returns the databases that have no subscription yet */
+const SUBSCRIBED_DATABASES = `SELECT datname FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid WHERE subname = '${NAME}'`
+
 export async function databasesWithoutSubscription(server: Server, slots: Slots): Promise<readonly string[]> {
-  const sql = `SELECT datname FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid WHERE subname = '${NAME}'`
-  const existing = new Set((await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => name))
-  return Object.keys(slots).filter((database) => !existing.has(database))
+  const subscribed = await queryColumn(server, SUBSCRIBED_DATABASES)
+  return Object.keys(slots).filter((database) => !subscribed.includes(database))
 }
 
 /**
@@ -167,12 +163,12 @@ export async function subscribe(server: Server, slots: Slots, from: PeerClusterA
 export async function setSubscriptionsEnabled(
   server: Server,
   databases: readonly string[],
-  { step, follows }: { readonly step: number; readonly follows: boolean },
+  { step, isEnabled }: { readonly step: number; readonly isEnabled: boolean },
 ): Promise<void> {
   const sql = `DO $following$ BEGIN
   PERFORM ${SIDE_LOCK};
   IF (${SIDE_COMMENT}::jsonb->>'step')::bigint <> ${step} THEN RAISE EXCEPTION 'step ${step} is over'; END IF;
-  ALTER SUBSCRIPTION ${NAME} ${follows ? 'ENABLE' : 'DISABLE'};
+  ALTER SUBSCRIPTION ${NAME} ${isEnabled ? 'ENABLE' : 'DISABLE'};
 END $following$`
   await Promise.all(databases.map((database) => server.rows(database, sql)))
 }
@@ -200,7 +196,7 @@ export async function setHosts(server: Server, slots: Slots, hosts: PeerClusterA
   const body = `DECLARE known text; wanted text; BEGIN
   SELECT subconninfo INTO known FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid
     WHERE subname = '${NAME}' AND datname = current_database();
-  wanted := ${quoteLiteral(printConninfo(addressKeywords(hosts)))} || substring(known FROM ' dbname=.*');
+  wanted := ${quoteLiteral(quotedConninfo(addressKeywords(hosts)))} || substring(known FROM ' dbname=.*');
   IF wanted <> known THEN EXECUTE format('ALTER SUBSCRIPTION ${NAME} CONNECTION %L', wanted); END IF;
 END`
   for (const database of Object.keys(slots)) await server.rows(database, `DO ${quoteLiteral(body)}`)
@@ -212,8 +208,7 @@ export async function laggards(server: Server, slots: Slots, position: string): 
     SELECT name FROM unnest(ARRAY[${Object.values(slots).map(quoteLiteral).join(', ')}]) AS name
       WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_replication_slots WHERE slot_name = name AND confirmed_flush_lsn >= '${position}')
     UNION ALL SELECT application_name FROM pg_catalog.pg_stat_replication WHERE state = 'streaming' AND flush_lsn < '${position}') AS behind`
-  const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
-  return row?.[0] ?? null
+  return queryValue(server, sql)
 }
 
 /**
@@ -245,22 +240,17 @@ export async function subscriptionStates(server: Server, slots: Slots): Promise<
 }
 
 /**
- * Drops the subscriptions but not their slots, which are on the other cluster and belong to its configuration. The slot names are left empty here,
- * because `databasesWithoutSubscription` reads only the databases.
+ * Drops the subscriptions but not their slots, which are on the other cluster and belong to its configuration.
  * @throws {ServerRefused}
  */
 export async function unsubscribe(server: Server, databases: readonly string[]): Promise<void> {
-  const missing = await databasesWithoutSubscription(
-    server,
-    Object.fromEntries(databases.map((database) => [database, ''])),
-  )
-  // With its slot name removed, DROP SUBSCRIPTION does not try to drop the slot. `null` stands for that last statement.
-  for (const database of databases.filter((one) => !missing.includes(one)))
-    for (const change of ['DISABLE', 'SET (slot_name = NONE)', null])
-      await server.rows(
-        database,
-        change === null ? `DROP SUBSCRIPTION ${NAME}` : `ALTER SUBSCRIPTION ${NAME} ${change}`,
-      )
+  const subscribed = await queryColumn(server, SUBSCRIBED_DATABASES)
+  for (const database of databases.filter((one) => subscribed.includes(one))) {
+    await server.rows(database, `ALTER SUBSCRIPTION ${NAME} DISABLE`)
+    // With its slot name removed, DROP SUBSCRIPTION does not try to drop the slot.
+    await server.rows(database, `ALTER SUBSCRIPTION ${NAME} SET (slot_name = NONE)`)
+    await server.rows(database, `DROP SUBSCRIPTION ${NAME}`)
+  }
 }
 
 /**
@@ -270,7 +260,7 @@ export async function unsubscribe(server: Server, databases: readonly string[]):
 export async function removeUpgradeObjects(server: Server): Promise<void> {
   // Databases may have been dropped, renamed or copied since the upgrade began. -2 marks one whose DROP was interrupted.
   const sql = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2'
-  const databases = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => String(name))
+  const databases = await queryColumn(server, sql)
   await unsubscribe(server, databases)
   for (const database of databases) await server.rows(database, `DROP PUBLICATION IF EXISTS ${NAME}; ${DROP_DDL_GUARD}`)
   await server.rows(MAINTENANCE_DATABASE, `DROP ROLE IF EXISTS ${NAME}`)
@@ -280,7 +270,7 @@ export async function removeUpgradeObjects(server: Server): Promise<void> {
 function connectionString(database: string, { hosts, password, security = {} }: PeerClusterAccess): string {
   // The client certificate is left out, because it names another user.
   const { sslcert: _cert, sslkey: _key, sslpassword: _passphrase, ...securityKeywords } = security
-  return printConninfo({
+  return quotedConninfo({
     ...addressKeywords(hosts),
     dbname: database,
     user: NAME,
@@ -293,11 +283,4 @@ function connectionString(database: string, { hosts, password, security = {} }: 
 
 function addressKeywords(hosts: PeerClusterAccess['hosts']): Readonly<Record<string, string>> {
   return { host: hosts.map(({ host }) => host).join(','), port: hosts.map(({ port }) => port).join(',') }
-}
-
-function printConninfo(words: Readonly<Record<string, string>>): string {
-  const quoted = Object.entries(words).map(
-    ([name, value]) => `${name}='${value.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`,
-  )
-  return quoted.join(' ')
 }

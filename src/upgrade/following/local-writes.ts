@@ -1,14 +1,12 @@
+import type { Slots } from '../core/record.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import { NO_TIMEOUTS_OR_SAMPLING, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
+import { NO_TIMEOUTS_OR_SAMPLING, queryColumn, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
 import { closedPosition, SIDE_COMMENT, storedLsnSql, storeInSideComment, UPGRADE_ROLE } from './side.ts'
 
 // During a major upgrade by logical replication, one of the two clusters is closed to clients. A superuser can still write to it, and no
 // subscription carries such a local write to the other cluster. The slots that are kept for a rollback reveal it, because its transaction has no
 // replication origin. The writes are recorded (`storeInSideComment`) in a JSON comment in that cluster's catalog (`SIDE_COMMENT`).
 
-/** Maps each database to its logical slot. */
-type Slots = Readonly<Record<string, string>>
 /** Maps each table, as `database: table`, to the LSN of its last local commit. */
 type Writes = Readonly<Record<string, string>>
 
@@ -63,8 +61,8 @@ export async function localWrites(server: Server, slots: Slots, step: number): P
       tables.push(...Object.keys((await decodeLocalWrites(server, database, slot, position)) ?? {}))
   // The recorded writes are read last, because the agent may have advanced a slot in the meantime.
   const sql = `SELECT key FROM jsonb_each_text(${RECORDED_WRITES}) WHERE value::pg_lsn > ${storedLsnSql('verified_lsn')}`
-  const noted = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([table]) => String(table))
-  return [...new Set([...tables, ...noted])].sort()
+  const recorded = await queryColumn(server, sql)
+  return [...new Set([...tables, ...recorded])].sort()
 }
 
 /**
@@ -82,7 +80,7 @@ async function slotsBehind(
   position: string,
 ): Promise<readonly (readonly [string, string])[]> {
   const sql = `SELECT slot_name FROM pg_catalog.pg_replication_slots WHERE confirmed_flush_lsn < '${position}'`
-  const behind = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => name)
+  const behind = await queryColumn(server, sql)
   return Object.entries(slots).filter(([, slot]) => behind.includes(slot))
 }
 

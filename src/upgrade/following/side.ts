@@ -2,10 +2,10 @@
  * A logical upgrade has two clusters, its "sides", of which at most one accepts clients. This file opens and closes a side, and keeps that state in
  * the server itself. Each change names the `step` of the upgrade record in the DCS, so that a server can refuse a delayed request.
  */
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import { type Server } from '../server.ts'
+import { MAINTENANCE_DATABASE, queryValue, type Server } from '../server.ts'
 
 /**
  * The database role that owns the subscriptions in both clusters (sides) of a logical upgrade. Its `COMMENT` holds the state of the side,
@@ -22,7 +22,7 @@ export interface SideState {
 
 /** The state that was read from a server. */
 export interface ObservedSideState extends SideState {
-  /** Whether its subscriptions are enabled, or `null` if it has none. */
+  /** It is `null` if the cluster has no subscriptions. */
   readonly follows: boolean | null
 }
 
@@ -53,15 +53,15 @@ export function stepGuardSql(step: number): string {
 END $step$`
 }
 
+export const SideComment = s.lazy(() => s.snakeCase({ step: s.number, isOpen: s.named('open', s.flag) }))
+
 /** @returns `null` if this cluster is not prepared for an upgrade */
 export async function sideState(server: Server): Promise<ObservedSideState | null> {
-  const follows = `(SELECT bool_and(subenabled)::text FROM pg_catalog.pg_subscription WHERE subname = '${UPGRADE_ROLE}')`
-  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT} AS state, ${follows} AS follows`)
-  const [text, following] = row ?? []
-  const state = parseJson(text ?? '')
-  if (!isObject(state) || typeof state['step'] !== 'number') return null
-  const isFollowing = following === null || following === undefined ? null : following === 'true'
-  return { step: state['step'], isOpen: state['open'] === true, follows: isFollowing }
+  const enabledSql = `(SELECT bool_and(subenabled)::text FROM pg_catalog.pg_subscription WHERE subname = '${UPGRADE_ROLE}')`
+  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT} AS state, ${enabledSql} AS follows`)
+  const [comment, enabled = null] = row ?? []
+  const state = s.read(SideComment, parseJson(comment ?? ''))
+  return state && { ...state, follows: enabled === null ? null : enabled === 'true' }
 }
 
 /**
@@ -70,8 +70,7 @@ export async function sideState(server: Server): Promise<ObservedSideState | nul
  */
 export async function hasNewLeader(server: Server): Promise<boolean> {
   const sql = `SELECT ((${SIDE_COMMENT})::jsonb->>'timeline')::int <> ${CURRENT_TIMELINE_SQL} AS changed`
-  const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
-  return row?.[0]?.startsWith('t') === true
+  return (await queryValue(server, sql))?.startsWith('t') === true
 }
 
 /**
@@ -154,46 +153,44 @@ export async function copyDatabasePrivileges(open: Server, closed: Server): Prom
  * @throws {ServerRefused}
  */
 export async function upgradeAttemptId(server: Server): Promise<string | null> {
-  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT pg_catalog.to_regrole('${UPGRADE_ROLE}')::oid::text`)
-  return row?.[0] ?? null
+  return queryValue(server, `SELECT pg_catalog.to_regrole('${UPGRADE_ROLE}')::oid::text`)
 }
 
 /**
  * Builds the SQL that opens or closes the cluster for clients. The ACL of each database is saved and restored as a
- * whole, so that it comes back exactly as it was. In the SQL, `known` is the JSON of the role's comment, `kept` the
- * saved ACLs, `base` one database, and `leads` the recorded timeline.
+ * whole, so that it comes back exactly as it was.
  */
 function sideSql({ step, isOpen }: SideState): string {
   return `DO $upgrade$
 DECLARE
-  known jsonb; kept jsonb; base record; leads int;
+  side_state jsonb; saved_acls jsonb; db record; recorded_timeline int;
 BEGIN
   PERFORM ${SIDE_LOCK};
-  known := ${SIDE_COMMENT};
-  IF known IS NULL THEN RAISE EXCEPTION 'this cluster is not prepared for an upgrade'; END IF;
-  IF (known->>'step')::bigint > ${step} THEN RAISE EXCEPTION 'step ${step} is over: this side is at step %', known->>'step'; END IF;
-  kept := coalesce(known->'rights', '{}');
-  leads := (known->>'timeline')::int;
-  IF (known->>'open')::boolean <> ${isOpen} THEN
-    IF NOT ${isOpen} THEN known := known || jsonb_build_object('read_only', (${READ_ONLY_DATABASES})); END IF;
-    FOR base IN SELECT oid, datname, datacl FROM pg_catalog.pg_database WHERE datallowconn ORDER BY datname LOOP
+  side_state := ${SIDE_COMMENT};
+  IF side_state IS NULL THEN RAISE EXCEPTION 'this cluster is not prepared for an upgrade'; END IF;
+  IF (side_state->>'step')::bigint > ${step} THEN RAISE EXCEPTION 'step ${step} is over: this side is at step %', side_state->>'step'; END IF;
+  saved_acls := coalesce(side_state->'rights', '{}');
+  recorded_timeline := (side_state->>'timeline')::int;
+  IF (side_state->>'open')::boolean <> ${isOpen} THEN
+    IF NOT ${isOpen} THEN side_state := side_state || jsonb_build_object('read_only', (${READ_ONLY_DATABASES})); END IF;
+    FOR db IN SELECT oid, datname, datacl FROM pg_catalog.pg_database WHERE datallowconn ORDER BY datname LOOP
       IF ${isOpen} THEN
-        IF kept ? base.datname THEN
-          UPDATE pg_catalog.pg_database SET datacl = (kept->>base.datname)::aclitem[] WHERE oid = base.oid;
+        IF saved_acls ? db.datname THEN
+          UPDATE pg_catalog.pg_database SET datacl = (saved_acls->>db.datname)::aclitem[] WHERE oid = db.oid;
         END IF;
-        CONTINUE WHEN known->'read_only' ? base.datname;
-        EXECUTE format('ALTER DATABASE %I RESET default_transaction_read_only', base.datname);
+        CONTINUE WHEN side_state->'read_only' ? db.datname;
+        EXECUTE format('ALTER DATABASE %I RESET default_transaction_read_only', db.datname);
       ELSE
-        kept := kept || jsonb_build_object(base.datname, base.datacl::text);
-        UPDATE pg_catalog.pg_database SET datacl = coalesce((${AGENTS_ACL}), '{}') WHERE oid = base.oid;
-        EXECUTE format('ALTER DATABASE %I SET default_transaction_read_only = on', base.datname);
-        EXECUTE format('ALTER ROLE ${UPGRADE_ROLE} IN DATABASE %I SET default_transaction_read_only = off', base.datname);
+        saved_acls := saved_acls || jsonb_build_object(db.datname, db.datacl::text);
+        UPDATE pg_catalog.pg_database SET datacl = coalesce((${AGENTS_ACL}), '{}') WHERE oid = db.oid;
+        EXECUTE format('ALTER DATABASE %I SET default_transaction_read_only = on', db.datname);
+        EXECUTE format('ALTER ROLE ${UPGRADE_ROLE} IN DATABASE %I SET default_transaction_read_only = off', db.datname);
       END IF;
     END LOOP;
   END IF;
   IF NOT ${isOpen} THEN PERFORM pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE ${IS_CLIENT_SESSION}; END IF;
-  EXECUTE format('COMMENT ON ROLE ${UPGRADE_ROLE} IS %L', known || jsonb_build_object(
-    'step', ${step}, 'open', ${isOpen}, 'rights', kept, 'timeline', coalesce(leads, ${CURRENT_TIMELINE_SQL})));
+  EXECUTE format('COMMENT ON ROLE ${UPGRADE_ROLE} IS %L', side_state || jsonb_build_object(
+    'step', ${step}, 'open', ${isOpen}, 'rights', saved_acls, 'timeline', coalesce(recorded_timeline, ${CURRENT_TIMELINE_SQL})));
 END $upgrade$`
 }
 
@@ -207,8 +204,7 @@ export async function recordCopyPosition(server: Server, position: string): Prom
 
 /** @returns the LSN that `recordCopyPosition` has recorded, or `null` if the server is not a copy */
 export async function readCopyPosition(server: Server): Promise<string | null> {
-  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT}::jsonb->>'position' AS position`)
-  return row?.[0] ?? null
+  return queryValue(server, `SELECT ${SIDE_COMMENT}::jsonb->>'position' AS position`)
 }
 
 /**
@@ -225,7 +221,7 @@ export async function finalClientLsn(server: Server, step: number): Promise<stri
     WHEN (${SIDE_COMMENT}::jsonb->>'step')::bigint = ${step} AND NOT (${SIDE_COMMENT}::jsonb->>'open')::boolean
       AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts)
     THEN pg_catalog.pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')::text END AS position`
-  const position = (await server.rows(MAINTENANCE_DATABASE, sql))[0]?.[0] ?? null
+  const position = await queryValue(server, sql)
   if (position === null) return null
   // Commits after `closed_lsn` count as writes that bypassed the replication. The LSN is saved with an asynchronous commit, so that clients do not
   // wait for it. The next step of the cutover or rollback flushes that commit.
@@ -243,6 +239,5 @@ export async function closedPosition(server: Server, step: number): Promise<stri
   const sql = `SELECT ${SIDE_LOCK};
     SELECT CASE WHEN (${SIDE_COMMENT}::jsonb->>'open')::boolean OR (${SIDE_COMMENT}::jsonb->>'step')::bigint <> ${step}
       THEN NULL ELSE pg_catalog.pg_current_wal_flush_lsn()::text END AS position`
-  const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
-  return row?.[0] ?? null
+  return queryValue(server, sql)
 }

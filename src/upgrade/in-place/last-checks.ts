@@ -3,7 +3,7 @@
 // at all.
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { inspectSource } from '../check/inspect.ts'
-import type { Login } from '../check/schema-trial.ts'
+import type { Login } from '../login.ts'
 import { carriedSlots } from '../check/slots.ts'
 import { targetFacts } from '../check/target-facts.ts'
 import type { Finding } from '../core/finding.ts'

@@ -4,24 +4,24 @@
 import { copyFile, rm } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { writeFile } from '../../files/write.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
 import { printSettings } from '../../pg-tools/recovery-settings.ts'
 import { runTool } from '../../pg-tools/tool.ts'
-import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { forTemporaryServer, serverSettings } from '../check/server-settings.ts'
 import type { Installation } from '../check/target.ts'
 import {
-  INITDB_OPTIONS_SQL,
+  INITDB_FACTS_SQL,
+  InitdbFacts,
   type PgUpgradeRun,
   type ProgressReporting,
   runMatchingInitdb,
   runPgUpgrade,
 } from '../copy/convert.ts'
 import { logFiles, withKeptLogs } from '../copy/logs.ts'
-import type { Server } from '../server.ts'
+import { queryColumn, queryValue, type Server } from '../server.ts'
 
 /** The folders in which the data of a leader is converted. */
 export interface WorkPlace {
@@ -58,15 +58,13 @@ export async function prepareNewCluster(
   { place, old, target, logDir }: Omit<PreparedUpgrade, 'superuser'>,
   signal: AbortSignal,
 ): Promise<PreparedUpgrade> {
-  const queryText = async (sql: string): Promise<string> =>
-    (await server.rows(MAINTENANCE_DATABASE, sql)).flat().join('\n')
-  const initdbOptions = parseJson(await queryText(`SELECT (${INITDB_OPTIONS_SQL})::text`))
-  if (!isObject(initdbOptions)) throw new Error('the server does not say how it was made')
-  const problem = await runMatchingInitdb(initdbOptions, target, place.newData, signal)
+  const initdbFacts = s.read(InitdbFacts, parseJson((await queryValue(server, `SELECT (${INITDB_FACTS_SQL})::text`)) ?? ''))
+  if (!initdbFacts) throw new Error('the server does not say how it was made')
+  const problem = await runMatchingInitdb(initdbFacts, target, place.newData, signal)
   if (problem !== null) throw new Error(problem)
   // The new version's `postgres` reads the user's settings now, so that one that it refuses does not fail the upgrade during the outage.
   const trial = join(place.path, 'trial.conf')
-  await writeFile(trial, await queryText(USER_SETTINGS), { mode: 0o600 })
+  await writeFile(trial, (await queryColumn(server, USER_SETTINGS)).join('\n'), { mode: 0o600 })
   const argv = [join(target.binDir, 'postgres'), '-C', 'port', '-D', place.newData, `--config-file=${trial}`]
   const trialRun = await runTool(argv, { limitMs: LIMIT_MS, signal, env: { LC_ALL: 'C' }, reasonAt: /\bparameter "/ })
   if (trialRun.kind === 'failed')
@@ -80,7 +78,7 @@ export async function prepareNewCluster(
   for (const [name, one] of Object.entries(servers))
     await writeFile(join(place.path, `${name}.conf`), printSettings(await forTemporaryServer(settings, one, signal)))
   for (const name of ['pg_hba.conf', 'pg_ident.conf']) await copyFile(join(place.newData, name), join(place.path, name))
-  return { place, old, target, logDir, superuser: textForm(initdbOptions['owner'] ?? '') }
+  return { place, old, target, logDir, superuser: initdbFacts.superuser }
 }
 
 /**
@@ -112,9 +110,9 @@ export async function checkAgainstRunningServer(
 export async function convertInPlace(
   prepared: PreparedUpgrade,
   signal: AbortSignal,
-  watch?: ProgressReporting,
+  reporting?: ProgressReporting,
 ): Promise<string | null> {
-  const problem = await pgUpgrade(prepared, { options: ['-j', String(availableParallelism())], watch }, signal)
+  const problem = await pgUpgrade(prepared, { options: ['-j', String(availableParallelism())], reporting }, signal)
   return problem === null ? null : withKeptLogs(problem, await logsOf(prepared), prepared.logDir)
 }
 
@@ -125,7 +123,7 @@ function logsOf({ place }: PreparedUpgrade): Promise<readonly string[]> {
 /** Runs pg_upgrade with the files that `prepareNewCluster` has written. Returns why it failed, or `null`. */
 function pgUpgrade(
   { place, old, target, superuser }: PreparedUpgrade,
-  more: Pick<PgUpgradeRun, 'options' | 'env' | 'watch'>,
+  more: Pick<PgUpgradeRun, 'options' | 'env' | 'reporting'>,
   signal: AbortSignal,
 ): Promise<string | null> {
   const files = { hba_file: 'pg_hba.conf', ident_file: 'pg_ident.conf' }

@@ -93,8 +93,6 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
     steps.push({ name, tookMs: elapsedMs(began, clock.now()) })
     return result
   }
-  // `patience` tells the agent how long to wait for open transactions, and whether to terminate them then. `begun.step` numbers the versions of the
-  // record.
   const begun = { ...moveBegun(record), patience: { waitMs: Math.ceil(limitMs / 2), endsThem: move.endsTransactions } }
   try {
     const written = await timed(
@@ -113,7 +111,7 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
     await timed(
       'drain',
       Promise.all([
-        awaitCatchUp(move, from.primary, { position, record, deadline }),
+        awaitCatchUp(move, from.primary, record, position, deadline),
         checkLeadersUnchanged(from.primary, to.primary),
       ]),
     )
@@ -184,11 +182,9 @@ async function awaitLastWrite(
 async function awaitCatchUp(
   { clock, signal }: Move,
   server: SideServer,
-  {
-    position,
-    record,
-    deadline,
-  }: { readonly position: string; readonly record: UpgradeRecord; readonly deadline: Instant },
+  record: UpgradeRecord,
+  position: string,
+  deadline: Instant,
 ): Promise<void> {
   for (;;) {
     const behind = await server.laggards(record, position)
@@ -239,11 +235,8 @@ async function resolveOutcome(move: Move, begun: UpgradeRecord): Promise<'moved'
       if (!record.isMoving) return record.clients === begun.clients ? 'called off' : 'moved'
       // Only one write can succeed: either this one, which calls the cutover or rollback off, or an earlier one that completes it and whose
       // answer was lost.
-      if (
-        (await withDcsBudget(move, (budget) => writeRecord(tree, current, moveCalledOff(record), budget))).kind ===
-        'done'
-      )
-        return 'called off'
+      const written = await withDcsBudget(move, (budget) => writeRecord(tree, current, moveCalledOff(record), budget))
+      if (written.kind === 'done') return 'called off'
     }
     await clock.sleep(100, new AbortController().signal)
   }

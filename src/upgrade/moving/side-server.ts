@@ -33,7 +33,7 @@ export interface SideServer {
   /** Whether the cluster has had a change of primary that was not accepted yet. The new primary may lack replicated rows. */
   hasNewLeader(): Promise<boolean>
   /** Enables or disables this cluster's subscriptions to the other cluster. */
-  setFollowing(record: UpgradeRecord, follows: boolean): Promise<void>
+  setFollowing(record: UpgradeRecord, isEnabled: boolean): Promise<void>
   /** Makes the disabled subscriptions continue at this LSN of the other cluster. */
   followFrom(record: UpgradeRecord, position: string): Promise<void>
   /** Gives the subscriptions the present addresses of the other cluster's members. */
@@ -58,7 +58,7 @@ export function sideServer(server: Server): SideServer {
     state: () => sideState(server),
     set: (state) => setSide(server, state),
     hasNewLeader: () => hasNewLeader(server),
-    setFollowing: ({ step, slots }, follows) => setSubscriptionsEnabled(server, Object.keys(slots), { step, follows }),
+    setFollowing: ({ step, slots }, isEnabled) => setSubscriptionsEnabled(server, Object.keys(slots), { step, isEnabled }),
     followFrom: ({ step }, position) => advanceSubscriptionsTo(server, step, position),
     setHosts: ({ slots }, hosts) => setHosts(server, slots, hosts),
     skipOwnWal: ({ step, slots }) => skipOwnWal(server, slots, step),

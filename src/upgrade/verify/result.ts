@@ -4,11 +4,10 @@
  */
 import { parseJson } from '../../cluster/text/json.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { parseVerification, type Verification } from '../core/verification.ts'
 import { clearLocalWrites } from '../following/local-writes.ts'
 import { CURRENT_TIMELINE_SQL, SIDE_COMMENT, storeInSideComment, UPGRADE_ROLE } from '../following/side.ts'
-import { type Server } from '../server.ts'
+import { MAINTENANCE_DATABASE, queryValue, type Server } from '../server.ts'
 
 /** The WAL position and timeline of one cluster when the comparison began. */
 export interface VerificationStart {
@@ -32,9 +31,9 @@ export async function saveVerification(servers: readonly Server[], verification:
 /** @throws {ServerRefused} */
 export async function lastVerification(servers: readonly Server[]): Promise<Verification | null> {
   const answers = await Promise.all(
-    servers.map((server) => server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT}::jsonb->>'verification'`)),
+    servers.map((server) => queryValue(server, `SELECT ${SIDE_COMMENT}::jsonb->>'verification'`)),
   )
-  const found = answers.flatMap(([row]) => parseVerification(parseJson(row?.[0] ?? '')) ?? [])
+  const found = answers.flatMap((text) => parseVerification(parseJson(text ?? '')) ?? [])
   return found.sort((one, other) => other.atMs - one.atMs)[0] ?? null
 }
 
@@ -45,18 +44,18 @@ export async function positionBeforeVerify(server: Server): Promise<Verification
 }
 
 /**
- * After a failover of the publisher (`source`), the subscriber (`follower`) can be at a position that the new primary has not reached. The
+ * After a failover of the publisher, the subscriber can be at a position that the new primary has not reached. The
  * subscriber will skip all commits up to that position, so the clusters can diverge even if their rows are equal now.
  * @throws {ServerRefused}
  */
-export async function isFollowerAhead(source: Server, follower: Server): Promise<boolean> {
-  const [row] = await follower.rows(
-    MAINTENANCE_DATABASE,
+export async function isSubscriberAhead(publisher: Server, subscriber: Server): Promise<boolean> {
+  const received = await queryValue(
+    subscriber,
     `SELECT remote_lsn FROM pg_replication_origin_status JOIN pg_subscription ON external_id = 'pg_' || oid WHERE subname = '${UPGRADE_ROLE}' ORDER BY 1 DESC`,
   )
   const sql = `SELECT 1 FROM pg_replication_slots WHERE slot_name ~ '^${UPGRADE_ROLE}_'
-    AND greatest(confirmed_flush_lsn, '${row?.[0] ?? '0/0'}') > pg_current_wal_insert_lsn()`
-  return (await source.rows(MAINTENANCE_DATABASE, sql)).length > 0
+    AND greatest(confirmed_flush_lsn, '${received ?? '0/0'}') > pg_current_wal_insert_lsn()`
+  return (await publisher.rows(MAINTENANCE_DATABASE, sql)).length > 0
 }
 
 /**

@@ -1,12 +1,13 @@
 /*
- * `upgrade verify` proves that the subscriber (`follower`) of a logical upgrade has the same rows as the publisher (`source`), while clients go on
+ * `upgrade verify` proves that the subscriber of a logical upgrade has the same rows as the publisher, while clients go on
  * writing. Each server sums up the hashes of a table's rows in buckets, so no table is transferred.
  */
+import { count } from '../core/finding.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { addTo, areEqual, BUCKETS, type Bucket, type Checksum, extraHashes, rowCount } from '../core/checksums.ts'
 import type { RelationVerdict } from '../core/verification.ts'
 import { USER_SCHEMA } from '../following/definitions.ts'
-import { COMPARISON_SETTINGS, type Server, ServerRefused } from '../server.ts'
+import { COMPARISON_SETTINGS, queryValue, type Server, ServerRefused } from '../server.ts'
 import { beginConsistentSnapshots, beginSnapshots, type DatabasePair, endSnapshots } from './snapshots.ts'
 
 export interface Table {
@@ -24,7 +25,7 @@ export interface Table {
 
 export interface RowReport {
   /** The names of the clusters. */
-  readonly names: { readonly source: string; readonly follower: string }
+  readonly names: { readonly publisher: string; readonly subscriber: string }
   /** @param part the share of the table that has been read, from 0 to 1 */
   readonly onProgress: (part: number) => void
 }
@@ -68,24 +69,23 @@ export async function tablesOf(server: Server, database: string): Promise<readon
  */
 export async function compareRows(pair: DatabasePair, table: Table, report: RowReport): Promise<RelationVerdict> {
   let reason = ''
-  // There are two attempts. `isConsistent` is the one with the lock, in which both snapshots see the same commits. A large table gets the attempt
-  // without the lock only if the one with it has failed.
-  for (const isConsistent of table.bytes < SMALL_BYTES ? [false, true] : [true, false])
+  // A large table gets the attempt without the lock only if the one with it has failed.
+  for (const withLock of table.bytes < SMALL_BYTES ? [false, true] : [true, false])
     try {
-      await (isConsistent ? beginConsistentSnapshots : beginSnapshots)(pair, table.quoted)
-      const [source, follower] = await both(
-        checksumOf(pair.source, pair, table, report.onProgress),
-        checksumOf(pair.follower, pair, table, () => {}),
+      await (withLock ? beginConsistentSnapshots : beginSnapshots)(pair, table.quoted)
+      const [publisher, subscriber] = await both(
+        checksumOf(pair.publisher, pair, table, report.onProgress),
+        checksumOf(pair.subscriber, pair, table, () => {}),
       )
-      if (areEqual(source, follower)) return { kind: 'equal', rows: rowCount(source) }
-      if (!isConsistent) continue
+      if (areEqual(publisher, subscriber)) return { kind: 'equal', rows: rowCount(publisher) }
+      if (!withLock) continue
       const sides = await both(
-        describeDifference(pair.source, pair.database, table, [source, follower]),
-        describeDifference(pair.follower, pair.database, table, [follower, source]),
+        describeDifference(pair.publisher, pair.database, table, [publisher, subscriber]),
+        describeDifference(pair.subscriber, pair.database, table, [subscriber, publisher]),
       )
       return {
         kind: 'different',
-        reason: `${report.names.source} has ${sides[0]}; ${report.names.follower} has ${sides[1]}`,
+        reason: `${report.names.publisher} has ${sides[0]}; ${report.names.subscriber} has ${sides[1]}`,
       }
     } catch (error) {
       if (!(error instanceof ServerRefused)) throw error
@@ -122,7 +122,7 @@ async function checksumOf(
 ): Promise<Checksum> {
   // A table is read in ranges of pages only from 14 on. Earlier versions would scan the whole table for each range.
   const size = `SELECT pg_relation_size(${quoteLiteral(table.quoted)}) / current_setting('block_size')::int WHERE current_setting('server_version_num')::int >= 140000`
-  const pages = Number((await server.rows(database, size))[0]?.[0] ?? 0)
+  const pages = Number(await queryValue(server, size, database))
   const parts = Math.max(1, Math.ceil(pages / PAGES_AT_ONCE))
   const checksum = new Map<number, Bucket>()
   for (let part = 0; part < parts; part += 1) {
@@ -145,13 +145,12 @@ async function describeDifference(
   table: Table,
   [own, other]: readonly [Checksum, Checksum],
 ): Promise<string> {
-  // If a bucket has exactly one row more than in the other cluster, the difference of the sums is likely to be that row's hash.
   const hashes = extraHashes(own, other)
   const sql = `SELECT left(ROW(${table.key})::text, 100) FROM ONLY ${table.quoted} WHERE ${hashOf(table)} = ANY ('{${hashes.join()}}')
     LIMIT ${Math.min(hashes.length, EXAMPLES_MAX)}`
   // An error is ignored, because the difference is certain even without examples.
   const keys = (await server.rows(database, sql).catch(() => [])).map(([key]) => key)
-  const rows = `${rowCount(own)} ${rowCount(own) === 1 ? 'row' : 'rows'}`
+  const rows = count(rowCount(own), 'row', 'rows')
   return keys.length === 0
     ? rows
     : `${rows}, with a difference at (${table.key.replaceAll('"', '')}) = ${keys.join(', ')}`

@@ -5,18 +5,17 @@
 import { backoff, later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { SIDE_COMMENT, UPGRADE_ROLE } from '../following/side.ts'
-import { COMPARISON_SETTINGS, type Server, ServerRefused } from '../server.ts'
+import { COMPARISON_SETTINGS, queryValue, type Server, ServerRefused } from '../server.ts'
 
 /** One database in both clusters of the upgrade. Each server stands for one session that stays open. */
 export interface DatabasePair {
   readonly database: string
-  /** The logical replication slot on the source. It is `null` for a template database, which is not replicated. */
+  /** The logical replication slot on the publisher. It is `null` for a template database, which is not replicated. */
   readonly slot: string | null
-  /** The publisher, which is the cluster that serves the clients. */
-  readonly source: Server
-  /** The subscriber, which replicates from `source`. */
-  readonly follower: Server
-  /** A second session on the source, which holds the lock that blocks the table's writers while both snapshots are taken. */
+  /** The cluster that serves the clients. */
+  readonly publisher: Server
+  readonly subscriber: Server
+  /** A second session on the publisher, which holds the lock that blocks the table's writers while both snapshots are taken. */
   readonly locker: Server
   /** The writers of a table wait at most this long. */
   readonly limitMs: number
@@ -33,14 +32,14 @@ const POLL_MAX_MS = 100
  * Begins a transaction in each cluster, at about the same time. The table is locked first, because TRUNCATE ignores snapshots.
  * @throws {ServerRefused}
  */
-export async function beginSnapshots({ database, source, follower }: DatabasePair, table: string): Promise<void> {
+export async function beginSnapshots({ database, publisher, subscriber }: DatabasePair, table: string): Promise<void> {
   const sql = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ${COMPARISON_SETTINGS}; SET LOCAL enable_sort = off;
     SET LOCAL max_parallel_workers_per_gather = 0; LOCK ONLY ${table} IN ACCESS SHARE MODE; SELECT 1`
-  await Promise.all([source.rows(database, sql), follower.rows(database, sql)])
+  await Promise.all([publisher.rows(database, sql), subscriber.rows(database, sql)])
 }
 
-export async function endSnapshots({ database, source, follower }: DatabasePair): Promise<void> {
-  await Promise.all([rollBack(source, database), rollBack(follower, database)])
+export async function endSnapshots({ database, publisher, subscriber }: DatabasePair): Promise<void> {
+  await Promise.all([rollBack(publisher, database), rollBack(subscriber, database)])
 }
 
 /**
@@ -50,7 +49,7 @@ export async function endSnapshots({ database, source, follower }: DatabasePair)
  */
 export async function beginConsistentSnapshots(pair: DatabasePair, table: string): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
-    await awaitFollower(pair)
+    await awaitSubscriber(pair)
     try {
       return await beginSnapshotsUnderLock(pair, table)
     } catch (error) {
@@ -78,7 +77,7 @@ async function beginSnapshotsUnderLock(pair: DatabasePair, table: string): Promi
       `BEGIN; SET LOCAL lock_timeout = ${halfMs}; SET LOCAL deadlock_timeout = ${Math.ceil(halfMs / 10)};
       SET LOCAL idle_in_transaction_session_timeout = ${halfMs}; LOCK ONLY ${table} IN SHARE MODE`,
     )
-    await awaitFollower(pair, halfMs)
+    await awaitSubscriber(pair, halfMs)
     await beginSnapshots(pair, table)
     // The commit fails if the lock was lost in the meantime.
     await locker.rows(database, 'COMMIT')
@@ -89,21 +88,21 @@ async function beginSnapshotsUnderLock(pair: DatabasePair, table: string): Promi
 }
 
 /** Waits until the subscriber has all that the publisher has committed so far. @throws {ServerRefused} */
-export async function awaitFollower(
-  { database, slot, source, clock, signal }: DatabasePair,
+export async function awaitSubscriber(
+  { database, slot, publisher, clock, signal }: DatabasePair,
   limitMs = CATCH_UP_MS,
 ): Promise<void> {
   if (slot === null) return
   const deadline = later(clock.now(), limitMs)
   // A logical message is written after all present commits. Once the slot has confirmed its LSN, the subscriber has them.
-  const [mark] = await source.rows(
-    database,
+  const mark = await queryValue(
+    publisher,
     `SET LOCAL synchronous_commit = local; SELECT pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')`,
+    database,
   )
-  // `SIDE_COMMENT` is the comment on the upgrade's role, whose `open` says whether this cluster still accepts clients.
-  const sql = `SELECT (confirmed_flush_lsn >= '${mark?.[0]}')::text, ${SIDE_COMMENT}::jsonb->>'open' FROM pg_replication_slots WHERE slot_name = '${slot}'`
+  const sql = `SELECT (confirmed_flush_lsn >= '${mark}')::text, ${SIDE_COMMENT}::jsonb->>'open' FROM pg_replication_slots WHERE slot_name = '${slot}'`
   for (let pauseMs = 2; ; pauseMs = Math.min(pauseMs * 1.2, POLL_MAX_MS)) {
-    const [[hasAll, isOpen] = []] = await source.rows(database, sql)
+    const [[hasAll, isOpen] = []] = await publisher.rows(database, sql)
     if (hasAll === undefined) throw new ServerRefused(`the replication slot ${slot} was lost`, null)
     if (isOpen !== 'true') throw new ServerRefused('clients are being moved', null)
     if (hasAll === 'true') return

@@ -9,9 +9,9 @@ import { localWrites, skipOwnWal } from '../following/local-writes.ts'
 import { finalClientLsn, setSide } from '../following/side.ts'
 import { SESSION_OPTIONS, type Server, ServerRefused } from '../server.ts'
 import { checkIndex, indexesOf, loadAmcheck } from './indexes.ts'
-import { isFollowerAhead, markVerifiedUpTo, positionBeforeVerify } from './result.ts'
+import { isSubscriberAhead, markVerifiedUpTo, positionBeforeVerify } from './result.ts'
 import { compareRows, tablesOf } from './rows.ts'
-import { awaitFollower, type DatabasePair } from './snapshots.ts'
+import { awaitSubscriber, type DatabasePair } from './snapshots.ts'
 
 const DB = 'postgres'
 const SLOTS = { postgres: 'matriarch_upgrade_1' }
@@ -47,9 +47,9 @@ async function session(side: number): Promise<Server> {
 }
 
 async function compare(name: string, limitMs = pair.limitMs): Promise<RelationVerdict> {
-  const table = (await tablesOf(pair.source, DB)).find((one) => one.name === name)
+  const table = (await tablesOf(pair.publisher, DB)).find((one) => one.name === name)
   assert.ok(table)
-  return compareRows({ ...pair, limitMs }, table, { names: { source: 'old', follower: 'new' }, onProgress: () => {} })
+  return compareRows({ ...pair, limitMs }, table, { names: { publisher: 'old', subscriber: 'new' }, onProgress: () => {} })
 }
 
 before(async () => {
@@ -62,25 +62,25 @@ before(async () => {
     )
     await cluster.start()
   }
-  const [source, locker, follower] = [await session(0), await session(0), await session(1)]
+  const [publisher, locker, subscriber] = [await session(0), await session(0), await session(1)]
   pair = {
     database: DB,
     slot: SLOTS.postgres,
-    source,
+    publisher,
     locker,
-    follower,
+    subscriber,
     limitMs: 60_000,
     clock: systemClock,
     signal: new AbortController().signal,
   }
-  for (const side of [source, follower]) {
+  for (const side of [publisher, subscriber]) {
     await side.rows(DB, TABLES)
     await prepareSource(side, [DB])
     await side.rows(DB, `SELECT pg_create_logical_replication_slot('${SLOTS.postgres}', 'pgoutput')`)
   }
-  await setSide(follower, { step: 1, isOpen: false })
-  await subscribe(follower, SLOTS, { hosts: [{ host: '127.0.0.1', port: String(clusters[0]?.port) }], password: '' })
-  await setSubscriptionsEnabled(follower, [DB], { step: 1, follows: true })
+  await setSide(subscriber, { step: 1, isOpen: false })
+  await subscribe(subscriber, SLOTS, { hosts: [{ host: '127.0.0.1', port: String(clusters[0]?.port) }], password: '' })
+  await setSubscriptionsEnabled(subscriber, [DB], { step: 1, isEnabled: true })
 })
 
 after(async () => {
@@ -97,8 +97,8 @@ test('a table that is written to all the time is found equal on publisher and su
   try {
     for (let round = 0; round < 15; round += 1)
       assert.deepEqual(await compare('public.hot'), { kind: 'equal', rows: 4 })
-    assert.deepEqual(await localWrites(pair.follower, SLOTS, 1), [])
-    await pair.follower.rows(DB, 'UPDATE public.hot SET n = 1 WHERE id = 0')
+    assert.deepEqual(await localWrites(pair.subscriber, SLOTS, 1), [])
+    await pair.subscriber.rows(DB, 'UPDATE public.hot SET n = 1 WHERE id = 0')
     assert.match(JSON.stringify(await compare('public.hot')), /"different".*\(id\) = \(0\); new has 4 rows/)
   } finally {
     done.abort()
@@ -107,15 +107,15 @@ test('a table that is written to all the time is found equal on publisher and su
 })
 
 test('a direct write to the subscriber is still reported after the slot that detects such writes has advanced past it, until a later comparison finds the clusters equal', async () => {
-  const { follower } = pair
-  assert.deepEqual(await localWrites(follower, SLOTS, 1), ['postgres: public.hot'])
-  const start = await positionBeforeVerify(follower)
-  await follower.rows(DB, `TRUNCATE ${ODD}`)
-  await follower.rows(DB, 'BEGIN; DELETE FROM public.long WHERE id = 1; ROLLBACK')
-  await skipOwnWal(follower, SLOTS, 1)
-  assert.deepEqual(await localWrites(follower, {}, 1), [`postgres: ${ODD}`, 'postgres: public.hot'])
+  const { subscriber } = pair
+  assert.deepEqual(await localWrites(subscriber, SLOTS, 1), ['postgres: public.hot'])
+  const start = await positionBeforeVerify(subscriber)
+  await subscriber.rows(DB, `TRUNCATE ${ODD}`)
+  await subscriber.rows(DB, 'BEGIN; DELETE FROM public.long WHERE id = 1; ROLLBACK')
+  await skipOwnWal(subscriber, SLOTS, 1)
+  assert.deepEqual(await localWrites(subscriber, {}, 1), [`postgres: ${ODD}`, 'postgres: public.hot'])
   await markVerifiedUpTo(start)
-  assert.deepEqual(await localWrites(follower, SLOTS, 1), [`postgres: ${ODD}`])
+  assert.deepEqual(await localWrites(subscriber, SLOTS, 1), [`postgres: ${ODD}`])
 })
 
 test('a table that cannot be locked in time for the comparison is reported as unchecked, and the transaction that writes to it can still commit', async () => {
@@ -132,56 +132,56 @@ test('in a table without a primary key, the comparison tells 1.0 from 1.00, NULL
     `UPDATE ${ODD} SET note = ''`,
     `INSERT INTO ${ODD} VALUES (1.0), (1.0)`,
   ]) {
-    await pair.source.rows(DB, `TRUNCATE ${ODD}; INSERT INTO ${ODD} VALUES (1.0)`)
-    await awaitFollower(pair)
+    await pair.publisher.rows(DB, `TRUNCATE ${ODD}; INSERT INTO ${ODD} VALUES (1.0)`)
+    await awaitSubscriber(pair)
     assert.deepEqual(await compare(ODD), { kind: 'equal', rows: 1 })
-    await pair.follower.rows(DB, change)
+    await pair.subscriber.rows(DB, change)
     assert.equal((await compare(ODD)).kind, 'different', change)
   }
 })
 
 test('a table that is compared in several parts has each row counted exactly once, and a missing last row is found', async () => {
   assert.deepEqual(await compare('public.long'), { kind: 'equal', rows: 4100 })
-  await pair.follower.rows(DB, 'DELETE FROM public.long WHERE id = 4100')
+  await pair.subscriber.rows(DB, 'DELETE FROM public.long WHERE id = 4100')
   const reason = 'old has 4100 rows, with a difference at (id) = (4100); new has 4099 rows'
   assert.deepEqual(await compare('public.long'), { kind: 'different', reason })
 })
 
 test('an index that lacks entries for some rows is found with amcheck, without that extension being installed in the database', async () => {
-  const { follower } = pair
+  const { subscriber } = pair
   const wanted = (body: string): string =>
     `CREATE OR REPLACE FUNCTION public.wanted(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN ${body}; END'`
-  await follower.rows(
+  await subscriber.rows(
     DB,
     `${wanted('$1 > 1')}; CREATE INDEX partial ON public.hot (id) WHERE public.wanted(id); ${wanted('true')}`,
   )
-  assert.equal(await loadAmcheck(follower, DB), null)
+  assert.equal(await loadAmcheck(subscriber, DB), null)
   const found: string[] = []
-  for (const index of await indexesOf(follower, DB))
-    found.push(`${index.name} ${(await checkIndex(follower, DB, index)).kind}`)
+  for (const index of await indexesOf(subscriber, DB))
+    found.push(`${index.name} ${(await checkIndex(subscriber, DB, index)).kind}`)
   assert.deepEqual(found, ['public.hot_pkey intact', 'public.long_pkey intact', 'public.partial different'])
-  assert.deepEqual(await follower.rows(DB, 'SELECT extname FROM pg_extension'), [['plpgsql']])
+  assert.deepEqual(await subscriber.rows(DB, 'SELECT extname FROM pg_extension'), [['plpgsql']])
 })
 
 test('once a cluster has been closed to clients, only later writes are reported as direct writes to it, even if the slot that detects them still has the earlier ones', {
   timeout: 120_000,
 }, async (t) => {
-  const { source, follower } = pair
-  await setSubscriptionsEnabled(follower, [DB], { step: 1, follows: false })
-  while ((await source.rows(DB, 'SELECT FROM pg_replication_slots WHERE active')).length > 0) t.signal.throwIfAborted()
-  await source.rows(DB, 'UPDATE public.hot SET n = 0')
-  await setSide(source, { step: 2, isOpen: false })
-  while ((await finalClientLsn(source, 2)) === null) t.signal.throwIfAborted()
-  await source.rows(DB, 'DELETE FROM public.long WHERE id = 1')
-  assert.deepEqual(await localWrites(source, SLOTS, 2), ['postgres: public.long'])
+  const { publisher, subscriber } = pair
+  await setSubscriptionsEnabled(subscriber, [DB], { step: 1, isEnabled: false })
+  while ((await publisher.rows(DB, 'SELECT FROM pg_replication_slots WHERE active')).length > 0) t.signal.throwIfAborted()
+  await publisher.rows(DB, 'UPDATE public.hot SET n = 0')
+  await setSide(publisher, { step: 2, isOpen: false })
+  while ((await finalClientLsn(publisher, 2)) === null) t.signal.throwIfAborted()
+  await publisher.rows(DB, 'DELETE FROM public.long WHERE id = 1')
+  assert.deepEqual(await localWrites(publisher, SLOTS, 2), ['postgres: public.long'])
 })
 
 test('a subscriber whose replication origin is past the WAL position of its publisher is detected as being ahead', {
   timeout: 120_000,
 }, async (t) => {
-  const { source, follower } = pair
-  assert.equal(await isFollowerAhead(source, follower), false)
+  const { publisher, subscriber } = pair
+  assert.equal(await isSubscriberAhead(publisher, subscriber), false)
   const advance = "SELECT pg_replication_origin_advance(roname, 'F/0') FROM pg_replication_origin"
-  while (!(await follower.rows(DB, advance).catch(() => null))) t.signal.throwIfAborted()
-  assert.equal(await isFollowerAhead(source, follower), true)
+  while (!(await subscriber.rows(DB, advance).catch(() => null))) t.signal.throwIfAborted()
+  assert.equal(await isSubscriberAhead(publisher, subscriber), true)
 })

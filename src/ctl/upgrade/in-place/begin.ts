@@ -4,12 +4,11 @@
  */
 
 import { leaderMember } from '../../../cluster/keys/view.ts'
-import { MAINTENANCE_DATABASE } from '../../../upgrade/check/inspect.ts'
 import { blocker, type Finding } from '../../../upgrade/core/finding.ts'
 import { planInPlace } from '../../../upgrade/core/in-place/plan.ts'
 import { inPlaceRecordOf, isInPlaceUpgradeOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
 import { parseUpgradePointer } from '../../../upgrade/core/record.ts'
-import { ServerRefused } from '../../../upgrade/server.ts'
+import { MAINTENANCE_DATABASE, ServerRefused } from '../../../upgrade/server.ts'
 import { readGroup } from '../../dcs/reading.ts'
 import type { Group } from '../../dcs/snapshot.ts'
 import { CtlError } from '../../errors.ts'

@@ -34,12 +34,12 @@ export function recordIfUpgradedFromOwn(own: Lineage, { system, record }: Lineag
     return 'it has no record of an in-place upgrade to these data'
   if (record.phase === 'starting' || record.phase === 'returning') return 'its upgrade or rollback has not ended yet'
   // `kept`, `ready` and `replicas` are cleared, because they name the partner's members.
-  const { replicas: _replicas, links: _links, ...ofData } = record
-  const adopted = { ...ofData, kept: null, ready: [], adopted: true } as const
+  const { replicas: _replicas, links: _links, ...withoutMembers } = record
+  const adopted = { ...withoutMembers, kept: null, ready: [], adopted: true } as const
   const isUpgraded = record.new.system === system
   // The partner has left these data behind: the old ones by its upgrade, or the new ones by a rollback (the phase `returned`).
-  const givenUp = isUpgraded ? record.old : record.new
-  if (givenUp.system === own.system && (isUpgraded || record.phase === 'returned')) return adopted
+  const abandoned = isUpgraded ? record.old : record.new
+  if (abandoned.system === own.system && (isUpgraded || record.phase === 'returned')) return adopted
   // The partner has rolled back the upgrade that this cluster has followed, and has begun another from the same data.
   const followed = own.record?.new.system === own.system ? own.record : null
   if (followed?.old.system === record.old.system && followed.step < record.step)

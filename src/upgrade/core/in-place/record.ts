@@ -67,7 +67,7 @@ export const InPlaceRecord = s.lazy(() =>
     unchecked: s.mark,
     /** `demote-cluster --rejoin` has copied this record from the partner site. Such a record only selects the binaries, and gives no member a duty. */
     adopted: s.mark,
-    /** Identifies the old primary's shutdown checkpoint, with which the old version's WAL ends. Matriarch before 5.4 did not write it. */
+    /** Identifies the old primary's shutdown checkpoint, with which the old version's WAL ends. */
     lastCheckpoint: s.orAbsent(s.text),
     /** The SHA-256 of the list from which the replicas link their files. It is absent if the leader has made none. */
     links: s.orAbsent(s.text),
