@@ -1,13 +1,9 @@
 // For commands such as `reinit --wait`: polls members that have accepted a request until each has finished its work, and shows the progress.
 
-import { parseProblems } from '../cluster/reports/member-problem.ts'
-import { needsNoStream } from '../cluster/reports/stream-need.ts'
-import { ProgressMeter, parseAmount, progressText } from '../cluster/reports/work-progress.ts'
-import { type JsonObject } from '../cluster/text/json.ts'
-import { isTruthy, textForm } from '../cluster/text/values.ts'
+import { ProgressMeter, progressText } from '../cluster/reports/work-progress.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import type { Target } from './dcs/snapshot.ts'
-import { callMember, documentOf } from './members/calls.ts'
+import { type LiveStatus, statusOf } from './members/live-status.ts'
 import { nameList } from './members/selection.ts'
 import { sleep } from './poll.ts'
 import type { Session } from './session.ts'
@@ -20,9 +16,9 @@ export interface MemberWait {
   /** Printed when a member has finished. */
   finished(name: string): string
   /** Whether the member has finished, judged by its answer to `GET /patroni`. */
-  isDone(name: string, status: JsonObject): boolean
+  isDone(name: string, status: LiveStatus): boolean
   /** Called with each status of a member that has not finished, so that the command can intervene. */
-  whileUnfinished?(member: Target, status: JsonObject): Promise<void>
+  whileUnfinished?(member: Target, status: LiveStatus): Promise<void>
   readonly limitMs: number
 }
 
@@ -86,8 +82,8 @@ export async function waitForMembers(session: Session, members: readonly Target[
   return isComplete
 
   /** Shows each problem once. A member repeats a failed attempt by itself, and would otherwise only look slow. */
-  function warnOfProblems(name: string, status: JsonObject | null): void {
-    for (const { text } of parseProblems(status?.['problems'])) {
+  function warnOfProblems(name: string, status: LiveStatus | null): void {
+    for (const { text } of status?.problems ?? []) {
       const warning = `${name}: ${text}`
       if (warned.has(warning)) continue
       warned.add(warning)
@@ -103,32 +99,10 @@ export async function waitForMembers(session: Session, members: readonly Target[
   }
 }
 
-/** Returns `null` if the member gives no status. */
-export async function statusOf(session: Session, target: Target): Promise<JsonObject | null> {
-  const document = documentOf(await callMember(session, target, { method: 'GET', endpoint: 'patroni' }))
-  return typeof document?.['state'] === 'string' ? document : null
-}
-
 /** During a copy this gives text such as `creating replica, 1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`. */
-function describe(status: JsonObject, meter: ProgressMeter): string {
-  const amount = parseAmount(status['clone'])
-  if (amount) meter.report('copy', amount)
+function describe({ clone, role, state, replication_state: replication }: LiveStatus, meter: ProgressMeter): string {
+  if (clone) meter.report('copy', { doneBytes: clone.done_bytes, totalBytes: clone.total_bytes || null })
   else meter.end()
   const progress = meter.current
-  const keys = progress ? ['state'] : ['role', 'state', 'replication_state']
-  const words = keys.flatMap((key) => (isTruthy(status[key]) ? [textForm(status[key])] : []))
-  return [...words, ...(progress ? [progressText(progress)] : [])].join(', ')
-}
-
-/** Whether the server runs and, if it is a replica, receives WAL or is not meant to. */
-export function isInService(status: JsonObject): boolean {
-  const { state, replication_state: replication } = status
-  if (state !== 'running') return false
-  return (
-    isLeading(status) || replication === 'streaming' || replication === 'in archive recovery' || needsNoStream(status)
-  )
-}
-
-export function isLeading({ role }: JsonObject): boolean {
-  return role === 'primary' || role === 'master' || role === 'standby_leader'
+  return (progress ? [state, progressText(progress)] : [role, state, replication]).filter(Boolean).join(', ')
 }

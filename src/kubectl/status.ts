@@ -13,7 +13,7 @@ import {
   type Pod,
   serverStatusOf,
 } from '../operator/core/kubernetes.ts'
-import { ago, byteText } from '../terminal/backup-text.ts'
+import { ago, sizeCell } from '../terminal/backup-text.ts'
 import { prettyTable } from '../terminal/pretty.ts'
 
 export interface StatusFacts {
@@ -96,7 +96,7 @@ function podRow(pod: Pod, status: ClusterStatus, pods: readonly Pod[]): readonly
     isDeposed(pod, pods) ? 'former primary' : (member.role ?? ''),
     podState(pod, pods),
     textForm(member.timeline ?? ''),
-    byteText(lag),
+    sizeCell(lag),
     isPodReady(pod) ? 'yes' : 'no',
     textForm(container?.restartCount ?? ''),
     pod.spec?.nodeName ?? '',

@@ -1,10 +1,12 @@
 // `matriarchctl` on an application's host has only the router's configuration file, and no access to the DCS. There the
 // members' `GET /cluster` and `GET /config` stand in for the DCS. Patroni's members answer them too.
+import { documentOf } from '../members/calls.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { parseMember } from '../../cluster/keys/member.ts'
 import { version } from '../../cluster/keys/stored.ts'
 import { NO_SYNC } from '../../cluster/keys/sync-state.ts'
 import { type ClusterView, EMPTY_VIEW } from '../../cluster/keys/view.ts'
-import { isObject, type Json, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
+import { type Json, type JsonObject, printJson } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { aborted, type Budget, inTime } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
@@ -71,16 +73,15 @@ async function viewFrom(link: Link, url: string, scope: string, budget: Budget):
     const limitMs = Math.max(1, budget.deadline - link.clock.now())
     const answer = await link.members.call(url, { method: 'GET', endpoint, body: null, limitMs })
     if (answer.kind !== 'answered') return answer.reason
-    const document = answer.status === 200 ? parseJson(answer.body) : null
-    return isObject(document) ? document : `${url}: GET /${endpoint} gave no document (status ${answer.status})`
+    return documentOf(answer, 200) ?? `${url}: GET /${endpoint} gave no document (status ${answer.status})`
   }
   const [cluster, config] = await Promise.all([get('cluster'), get('config')])
   if (typeof cluster === 'string') return cluster
   if (typeof config === 'string') return config
   const { members, scope: reportedScope = scope } = cluster
   if (reportedScope !== scope) return `${url}: it belongs to ${textForm(reportedScope)}`
-  if (!Array.isArray(members)) return `${url}: GET /cluster lists no members`
-  return viewOf((members as readonly Json[]).filter(isObject), config)
+  const rows = s.read(s.goodItems(s.jsonObject), members)
+  return rows ? viewOf(rows, config) : `${url}: GET /cluster lists no members`
 }
 
 /** The view has the leader, the members, the synchronous standbys and the settings. It lacks WAL positions, the history and the size of the quorum. */

@@ -16,12 +16,12 @@ import {
 import { storageId } from '../../backup/storage/file.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { hostOf, isLoopback } from '../../cluster/text/host-port.ts'
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { readOwnGroup, readSnapshot, storeConfig } from '../dcs/reading.ts'
 import { allTargets, type Group, promotionCandidates, type Snapshot, type Target } from '../dcs/snapshot.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { answerText, callMember, hasStatus } from '../members/calls.ts'
+import { answerText, callMember, documentOf, hasStatus } from '../members/calls.ts'
 import { nameList } from '../members/selection.ts'
 import { poll } from '../poll.ts'
 import { BACK_IN_SERVICE_MS } from '../restart/rolling-restart.ts'
@@ -46,10 +46,13 @@ export interface SetupRequest {
   readonly force: boolean
 }
 
-/** A member with its answer to `GET /backup-storage`. */
-interface MemberStorage extends Target {
-  readonly state: JsonObject
-}
+/** The answer to `GET /backup-storage`. */
+export const StorageState = s.lazy(() => {
+  const text = s.orNull(s.text)
+  return s.snakeCase({ storageId: text, location: text, problem: text, archiveMode: text })
+})
+
+interface MemberStorage extends Target, s.Output<typeof StorageState> {}
 
 interface ClusterState {
   readonly snapshot: Snapshot
@@ -139,14 +142,15 @@ async function readMembers(session: Session, cluster: string, id: string | null)
     const { name } = target
     const answer = await callMember(session, target, { method: 'GET', endpoint, needsCredentials: true })
     if (answer.kind !== 'answered') return `${name} does not answer: ${answer.reason}`
-    const state = parseJson(answer.body)
-    if (!isObject(state)) throw new CtlError(`${name}: ${reasonOf(answer)}`)
+    const document = documentOf(answer)
+    if (!document) throw new CtlError(`${name}: ${reasonOf(answer)}`)
     // Patroni treats the unknown path as a health check.
-    if (!('storage_id' in state)) throw new CtlError(`${name}: Patroni runs it; see matriarchctl migrate`)
-    if (state['archive_mode'] === null) return `the PostgreSQL of ${name} does not answer`
-    if (id !== null && state['storage_id'] !== id)
-      return `${name} has not configured pgBackRest${state['problem'] ? `: ${textForm(state['problem'])}` : ' yet'}`
-    members.push({ ...target, state })
+    if (!('storage_id' in document)) throw new CtlError(`${name}: Patroni runs it; see matriarchctl migrate`)
+    const state = s.readFields(StorageState, document)
+    if (state.archiveMode === null) return `the PostgreSQL of ${name} does not answer`
+    if (id !== null && state.storageId !== id)
+      return `${name} has not configured pgBackRest${state.problem ? `: ${state.problem}` : ' yet'}`
+    members.push({ ...target, ...state })
   }
   const leader = members.find(({ name }) => name === lockOwner(snapshot.groups[0].view))
   return leader ? { snapshot, members, leader } : 'the cluster has no leader'
@@ -165,15 +169,15 @@ function stepRunner(session: Session, storage: Storage, folder: string, members:
   return async (step, on) => {
     const call = { method: 'POST', endpoint, body: { ...shared, step }, limitMs: STEP_MS } as const
     const refusals = new Map<string, Target[]>()
-    let last: Json | undefined
+    let last: JsonObject = {}
     for (const target of on) {
       const answer = await callMember(session, target, call)
-      last = answer.kind === 'answered' ? parseJson(answer.body) : undefined
+      last = documentOf(answer) ?? {}
       if (!hasStatus(answer, 200)) refusals.set(reasonOf(answer), [...(refusals.get(reasonOf(answer)) ?? []), target])
     }
     const texts = [...refusals].map(([reason, refusing]) => `${nameList(refusing)}: ${reason}`)
     if (texts.length > 0) throw new CtlError(texts.join('; '))
-    return isObject(last) ? last : {}
+    return last
   }
 }
 
@@ -197,7 +201,7 @@ async function checkStorage(runStep: StepRunner, storage: Storage, members: read
 }
 
 function toRestart(members: readonly MemberStorage[]): readonly MemberStorage[] {
-  return members.filter(({ state }) => state['archive_mode'] === 'off')
+  return members.filter(({ archiveMode }) => archiveMode === 'off')
 }
 
 /** Whether the leader needs a restart for `archive_mode`, and no replica could take over from it by a switchover. */
@@ -208,14 +212,14 @@ function needsRestartInPlace({ members, leader }: ClusterState): boolean {
 /** What the user is told before the confirmation: backups that are left behind, and the restarts for `archive_mode`. */
 function consequences(found: ClusterState, storage: Storage): readonly string[] {
   const due = toRestart(found.members)
-  const former = found.leader.state['location']
+  const former = found.leader.location
   const how = needsRestartInPlace(found)
     ? `. No member can take over from ${found.leader.name}, so writes stop while it restarts`
     : due.includes(found.leader)
       ? `, and for ${found.leader.name} a switchover`
       : ''
   return [
-    ...(typeof former === 'string' && former !== locationOf(storage)
+    ...(former !== null && former !== locationOf(storage)
       ? [`The backups in ${former} stay there, but the cluster no longer uses or extends them.`]
       : []),
     ...(due.length > 0

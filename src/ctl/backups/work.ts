@@ -1,10 +1,10 @@
 // Requests backups and restore tests from the members, and waits for them.
 
+import { BackupReport, type ListedBackup } from './report.ts'
 import { isLocked, lockOwner } from '../../cluster/keys/view.ts'
-import { parseWorkProgress } from '../../cluster/reports/work-progress.ts'
-import type { Json } from '../../cluster/text/json.ts'
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
-import { inOneLine, textForm } from '../../cluster/text/values.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { readGroup } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
@@ -31,7 +31,7 @@ export function requestWork(session: Session, target: Target, work: string): Pro
 }
 
 /** Returns the member's backup report, or the reason why it gives none. */
-export async function backupReport(session: Session, target: Target): Promise<JsonObject | string> {
+export async function backupDocument(session: Session, target: Target): Promise<JsonObject | string> {
   const answer = await callMember(session, target, { method: 'GET', endpoint: 'backups' })
   if (answer.kind !== 'answered') return answer.reason
   // Patroni answers every path that it does not know with its status.
@@ -39,8 +39,9 @@ export async function backupReport(session: Session, target: Target): Promise<Js
   return documentOf(answer, 200) ?? inOneLine(answer.body.trim() || `status ${answer.status}`, 200)
 }
 
-export function objectsIn(list: Json | undefined): readonly JsonObject[] {
-  return Array.isArray(list) ? (list as readonly Json[]).filter(isObject) : []
+async function backupReport(session: Session, target: Target): Promise<BackupReport | string> {
+  const document = await backupDocument(session, target)
+  return typeof document === 'string' ? document : s.readFields(BackupReport, document)
 }
 
 /**
@@ -63,15 +64,14 @@ export async function awaitBackup(session: Session, target: Target): Promise<voi
       }
       heardAt = clock.now()
       const { requested, running } = report
-      if (!isObject(requested))
+      if (!requested)
         throw new CtlError(
           `${member} cannot report the result: its agent was restarted, or is too old for --wait. See matriarchctl backups`,
         )
-      if (requested['state'] === 'done') return
-      if (requested['state'] === 'failed')
-        throw new CtlError(`Failed on ${member}: ${inOneLine(textForm(requested['reason'] ?? ''), 500)}`)
-      const progress = isObject(running) ? parseWorkProgress(running['progress']) : null
-      if (progress) display.showProgress(progress)
+      if (requested.state === 'done') return
+      if (requested.state === 'failed')
+        throw new CtlError(`Failed on ${member}: ${requested.reason}`)
+      if (running?.progress) display.showProgress(running.progress)
       else display.show([`${member}: waiting for the repository`])
     }
   } finally {
@@ -88,7 +88,7 @@ const IDLE_LIMIT_MS = 180_000
 
 /** `full` is a full backup, and `test` a restore test. */
 type Work = 'full' | 'test'
-type Find = (backups: readonly JsonObject[]) => JsonObject | undefined
+type Find = (backups: readonly ListedBackup[]) => ListedBackup | undefined
 
 /**
  * Waits for a full backup and its restore test, and returns the backup's label. The agents do both by themselves, so each is requested only
@@ -99,20 +99,20 @@ export async function firstBackup(session: Session, cluster: string): Promise<st
   terminal.write('Waiting for a full backup\n')
   await awaitListed(session, cluster, 'full', (backups) => backups.findLast(isUsable))
   terminal.write('Waiting for its restore test\n')
-  const findTested: Find = (backups) => backups.findLast((one) => isUsable(one) && isObject(one['test']))
+  const findTested: Find = (backups) => backups.findLast((one) => isUsable(one) && one.test !== null)
   await awaitListed(session, cluster, 'test', findTested)
   // `matriarchctl backups` asks the leader, which learns of a replica's restore test some seconds later. So this waits until the leader lists the
   // test.
-  return textForm((await awaitListed(session, cluster, 'nothing', findTested))['label'])
+  return (await awaitListed(session, cluster, 'nothing', findTested)).label
 }
 
 /** A backup is usable if its tool has reported no errors, and it has not failed a restore test. An untested one counts. */
-function isUsable({ has_errors: hasErrors, test }: JsonObject): boolean {
-  return hasErrors !== true && !(isObject(test) && test['problem'] !== null)
+function isUsable({ hasErrors, test }: ListedBackup): boolean {
+  return !hasErrors && (test === null || test.problem === null)
 }
 
 /** Polls a member's list of backups until `find` matches one, and requests `work` if the member stays idle. With `nothing` it only waits. */
-async function awaitListed(session: Session, cluster: string, work: Work | 'nothing', find: Find): Promise<JsonObject> {
+async function awaitListed(session: Session, cluster: string, work: Work | 'nothing', find: Find): Promise<ListedBackup> {
   const { clock } = session
   const display = new ProgressDisplay(session)
   let activeAt = clock.now()
@@ -122,8 +122,8 @@ async function awaitListed(session: Session, cluster: string, work: Work | 'noth
       const group = await readGroup(session, cluster)
       const target = isLocked(group.view) ? memberFor(group, work) : undefined
       const report = target ? await backupReport(session, target) : 'the cluster has no leader'
-      const { backups, running }: JsonObject = typeof report === 'string' ? {} : report
-      const found = find(objectsIn(backups))
+      const { backups = [], running }: Partial<BackupReport> = typeof report === 'string' ? {} : report
+      const found = find(backups)
       if (found) return found
       // Without a report, the member does not count as idle.
       idlePolls = running === null ? idlePolls + 1 : 0
@@ -137,11 +137,10 @@ async function awaitListed(session: Session, cluster: string, work: Work | 'noth
         if (refusal === null) activeAt = clock.now()
         else reason = refusal
       }
-      if (isObject(running)) activeAt = clock.now()
+      if (running) activeAt = clock.now()
       if (elapsedMs(activeAt, clock.now()) > IDLE_LIMIT_MS)
         throw new CtlError(`After ${IDLE_LIMIT_MS / 1000} s ${reason}`)
-      const progress = isObject(running) ? parseWorkProgress(running['progress']) : null
-      if (progress) display.showProgress(progress)
+      if (running?.progress) display.showProgress(running.progress)
       else display.show([`Waiting: ${reason}`])
     }
   } finally {

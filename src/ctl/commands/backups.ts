@@ -1,13 +1,15 @@
-import { parseWorkProgress, progressText } from '../../cluster/reports/work-progress.ts'
-import { isObject, type Json, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
-import { inOneLine, textForm } from '../../cluster/text/values.ts'
-import { parseWindow, windowLines } from '../../cluster/wal/recovery-window.ts'
-import { ago, byteText, shownMoment } from '../../terminal/backup-text.ts'
+import { BackupReport, type ListedBackup } from '../backups/report.ts'
+import { progressText } from '../../cluster/reports/work-progress.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
+import { windowLines } from '../../cluster/wal/recovery-window.ts'
+import { ago, sizeCell, shownMoment } from '../../terminal/backup-text.ts'
 import { prettyTable, rightAligned } from '../../terminal/pretty.ts'
 import { readStorage, STORAGE_OPTIONS } from '../backups/options.ts'
 import { setUpBackups } from '../backups/setup.ts'
-import { awaitBackup, backupReport, memberFor, objectsIn, requestWork } from '../backups/work.ts'
-import { choice, defineCommand, flag, optional, text as textOption, withDefault } from '../cli/command.ts'
+import { awaitBackup, backupDocument, memberFor, requestWork } from '../backups/work.ts'
+import { choice, defineCommand, flag, optional, text, withDefault } from '../cli/command.ts'
 import { clusterName, readOwnGroup } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError, UsageError } from '../errors.ts'
@@ -24,7 +26,7 @@ export default defineCommand({
     make: choice('--make', ['full', 'incremental'], 'Make a backup now'),
     test: flag('--test', 'Restore the newest backup beside the data of a replica, read it and throw it away'),
     wait: flag('--wait', 'With --make or --test: show the progress, and wait for the result'),
-    setup: textOption(
+    setup: text(
       '--setup',
       'Configure pgBackRest on all members for a shared directory or s3://BUCKET/PATH, restart them in turn, take a backup and test it. ' +
         'It asks for secrets that are not in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and PGBACKREST_REPO1_CIPHER_PASS',
@@ -32,7 +34,7 @@ export default defineCommand({
     ),
     ...STORAGE_OPTIONS,
     replicasFromBackup: flag('--replicas-from-backup', 'With --setup: make new replicas from the newest backup'),
-    configDir: textOption(
+    configDir: text(
       '--config-dir',
       "With --setup: where each member keeps pgBackRest's file (default /var/lib/matriarch)",
       'DIRECTORY',
@@ -55,7 +57,7 @@ export default defineCommand({
     if (make !== null || test) return makeOrTest(session, group, make ?? 'test', wait)
     const report = await readReport(session, group)
     session.terminal.write(
-      format === 'json' ? `${JSON.stringify(report, null, 2)}\n` : reportText(report, session.clock.wallMs(), cluster),
+      format === 'json' ? `${JSON.stringify(report, null, 2)}\n` : reportText(s.readFields(BackupReport, report), session.clock.wallMs(), cluster),
     )
   },
 })
@@ -77,90 +79,65 @@ async function makeOrTest(session: Session, group: Group, work: string, wait: bo
 }
 
 /** Returns the leader's backup report or, if the leader gives none, the report of the first other member that does. */
-export async function readReport(session: Session, group: Group): Promise<JsonObject> {
+async function readReport(session: Session, group: Group): Promise<JsonObject> {
   let refusal = 'no member can be reached'
   for (const target of leaderFirst(group)) {
-    const answer = await backupReport(session, target)
+    const answer = await backupDocument(session, target)
     if (typeof answer !== 'string') return answer
     refusal = `${target.name}: ${answer}`
   }
   throw new CtlError(`No member reports backups (${refusal})`)
 }
 
-function reportText(report: JsonObject, nowMs: number, cluster: string): string {
-  const backups = objectsIn(report['backups'])
+function reportText(report: BackupReport, nowMs: number, cluster: string): string {
   const columns = ['Backup', 'Type', 'Finished', ...['Database', 'Stored', 'TL'].map(rightAligned), 'Test restore']
-  const row = (one: JsonObject): readonly string[] => [
-    text(one['label']),
-    text(one['type']),
-    shownMoment(one['finished_at']),
-    byteText(one['size']),
-    byteText(one['stored_size']),
-    text(one['timeline']),
-    testText(one),
-  ]
   // Backups from before a major upgrade get a table of their own, because `restore` and `recover` refuse them.
-  const earlier = objectsIn(report['earlier_backups']).map((one) => [
-    text(sectionOf(one, 'series')['version']),
-    ...row(one),
-  ])
+  const earlier = report.earlierBackups.map((one) => [one.series?.version ?? '', ...backupRow(one)])
   const earlierTable = prettyTable(
     [rightAligned('PostgreSQL'), ...columns],
     earlier,
     ' From before a major upgrade or its rollback: only for matriarchctl clone --at ',
   )
-  const place = report['tool'] === 'wal-g' ? 'WAL-G' : `stanza ${text(report['stanza'])}`
-  const title = ` Backups of ${cluster} (${place}) `
+  const place = report.tool === 'wal-g' ? 'WAL-G' : `stanza ${report.stanza}`
   return (
     (earlier.length > 0 ? earlierTable : '') +
-    prettyTable(columns, backups.map(row), title) +
-    footer(report, backups, nowMs)
+    prettyTable(columns, report.backups.map(backupRow), ` Backups of ${cluster} (${place}) `) +
+    footer(report, nowMs)
       .map((line) => ` ${line}\n`)
       .join('')
   )
 }
 
-/**
- * The cell "Test restore". A test's `problem` is `null` if it has passed. `is_restorable` is false if the backup cannot be restored now, whatever the
- * test found.
- */
-function testText(backup: JsonObject): string {
-  const { test } = backup
-  if (backup['has_errors'] === true) return 'has errors'
-  if (!isObject(test)) return backup['is_restorable'] === false ? 'cannot be restored' : ''
-  if (test['problem'] === null && backup['is_restorable'] === false) return 'was good; cannot be restored now'
-  return test['problem'] === null ? `good, ${shownMoment(test['at'])}` : inOneLine(text(test['problem']), 60)
+function backupRow(backup: ListedBackup): readonly string[] {
+  const { label, type, finishedAt, size, storedSize, timeline } = backup
+  return [label, type, shownMoment(finishedAt), sizeCell(size), sizeCell(storedSize), timeline, testText(backup)]
 }
 
-function footer(report: JsonObject, backups: readonly JsonObject[], nowMs: number): readonly string[] {
-  const { running, failure, due } = report
+function testText({ hasErrors, isRestorable, test }: ListedBackup): string {
+  if (hasErrors) return 'has errors'
+  if (!test) return isRestorable ? '' : 'cannot be restored'
+  if (test.problem !== null) return inOneLine(test.problem, 60)
+  return isRestorable ? `good, ${shownMoment(test.at)}` : 'was good; cannot be restored now'
+}
+
+function footer(report: BackupReport, nowMs: number): readonly string[] {
+  const { askedAt, running, failure, due } = report
   const lines: string[] = []
-  const last = backups.at(-1)
-  if (report['asked_at'] === null) lines.push('The repository has not been read yet: ask again in a moment')
-  else lines.push(last ? `Last backup: ${ago(last['finished_at'], nowMs)}` : 'There is no backup yet')
-  if (isObject(running)) lines.push(`Under way: ${text(running['work'])}, begun ${ago(running['since'], nowMs)}`)
-  const progress = isObject(running) ? parseWorkProgress(running['progress']) : null
-  if (progress) lines.push(`  ${progress.step}: ${progressText(progress)}`)
-  if (isObject(due))
-    lines.push(
-      due['is_due'] === true
-        ? `Due since ${shownMoment(due['at'])}: ${text(due['type'])}`
-        : `Next: ${text(due['type'])}, ${shownMoment(due['at'])}`,
-    )
+  const last = report.backups.at(-1)
+  if (askedAt === null) lines.push('The repository has not been read yet: ask again in a moment')
+  else lines.push(last ? `Last backup: ${ago(last.finishedAt, nowMs)}` : 'There is no backup yet')
+  if (running) lines.push(`Under way: ${running.work}, begun ${ago(running.since, nowMs)}`)
+  if (running?.progress) lines.push(`  ${running.progress.step}: ${progressText(running.progress)}`)
+  if (due?.isDue) lines.push(`Due since ${shownMoment(due.at)}: ${due.type}`)
+  else if (due) lines.push(`Next: ${due.type}, ${shownMoment(due.at)}`)
   if (last) lines.push(...recoveryWindowLines(report))
-  if (isObject(failure))
-    lines.push(`Failed ${ago(failure['at'], nowMs)}: ${text(failure['work'])}: ${text(failure['reason'])}`)
+  if (failure) lines.push(`Failed ${ago(failure.at, nowMs)}: ${failure.work}: ${failure.reason}`)
   return lines
 }
 
-function recoveryWindowLines({ recovery_window: document, archiving }: JsonObject): readonly string[] {
-  const window = parseWindow(document)
-  if (!window) return ['The recovery window is unknown: the leader has not checked the WAL archive yet']
-  const isStopped = isObject(archiving) && archiving['state'] !== 'working'
-  const since = isObject(archiving) ? archiving['last_archived_at'] : null
-  return [...windowLines(window), ...(isStopped ? [`WAL is not archived any more, since ${shownMoment(since)}`] : [])]
-}
-
-function text(value: Json | undefined): string {
-  return value === null || value === undefined ? '' : inOneLine(textForm(value), 300)
+function recoveryWindowLines({ recoveryWindow, archiving }: BackupReport): readonly string[] {
+  if (!recoveryWindow) return ['The recovery window is unknown: the leader has not checked the WAL archive yet']
+  const lines = windowLines(recoveryWindow)
+  if (!archiving || archiving.state === 'working') return lines
+  return [...lines, `WAL is not archived any more, since ${shownMoment(archiving.lastArchivedAt)}`]
 }

@@ -4,7 +4,8 @@ import { defineCommand, flag, GROUP_OPTION, integer, required, variadic, withDef
 import { readSnapshot } from '../dcs/reading.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import { newCopyLoss } from '../failover/lost-commits.ts'
-import { isInService, type MemberWait, statusOf, waitForMembers } from '../follow.ts'
+import { type MemberWait, waitForMembers } from '../follow.ts'
+import { isInService, statusOf, type LiveStatus } from '../members/live-status.ts'
 import { callMember, printFailure, reportFailure, saysBusy, textOf } from '../members/calls.ts'
 import { confirmMembers, selectMembers } from '../members/selection.ts'
 import type { MemberAnswer, Session } from '../session.ts'
@@ -17,13 +18,13 @@ const COPYING_LIMIT_S = 86_400
  * Describes for `--wait` when a member's reinitialization is done. The old server keeps streaming while the agent prepares the copy, so the
  * postmaster's start time must differ from that in `before`, the status from before the request.
  */
-function reinitializeWait(before: ReadonlyMap<string, JsonObject | null>, limitMs: number): MemberWait {
+function reinitializeWait(before: ReadonlyMap<string, LiveStatus | null>, limitMs: number): MemberWait {
   return {
     announcement: 'Waiting for reinitialize to complete on: ',
     finished: (name) => `Reinitialize is completed on: ${name}`,
     isDone(name, status) {
-      const oldStart = before.get(name)?.['postmaster_start_time']
-      if (oldStart && (status['postmaster_start_time'] ?? oldStart) === oldStart) return false
+      const oldStart = before.get(name)?.postmaster_start_time
+      if (oldStart && (status.postmaster_start_time ?? oldStart) === oldStart) return false
       return isInService(status)
     },
     limitMs,
@@ -56,7 +57,7 @@ export default defineCommand({
     for (const warning of [...losses, ...damagedSources(selected)]) session.log.warning(warning)
     if (!force) await confirmMembers(session, 'reinitialize', selected)
     const started: Target[] = []
-    const before = new Map<string, JsonObject | null>()
+    const before = new Map<string, LiveStatus | null>()
     for (const target of selected) {
       if (wait) before.set(target.name, await statusOf(session, target))
       if (await reinitialize(session, target, { force, fromLeader })) started.push(target)

@@ -42,7 +42,7 @@ import { readGroup, readOwnGroup } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError, SetupError, UsageError } from '../errors.ts'
 import { setPause } from '../failover/pause.ts'
-import { statusOf } from '../follow.ts'
+import { statusOf } from '../members/live-status.ts'
 import { callMember, hasStatus, reportFailure } from '../members/calls.ts'
 import { poll } from '../poll.ts'
 import {
@@ -353,7 +353,7 @@ async function awaitLock(session: Session, cluster: string, target: Target): Pro
     const data = memberNamed(view, name)?.data
     // The member key may still show the timeline of the replaced data. It must match the live status, because the replicas are compared with it.
     const status = await statusOf(session, target)
-    const isCurrent = data?.timeline === status?.['timeline'] && status?.['state'] === 'running'
+    const isCurrent = data?.timeline === status?.timeline && status?.state === 'running'
     return lockOwner(view) === name && data?.role === 'primary' && data.state === 'running' && isCurrent
   })
   if (!isLeader) throw new CtlError(`${name} did not become the leader again`)

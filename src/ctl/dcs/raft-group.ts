@@ -1,4 +1,4 @@
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { parseRaftOptions } from '../../dcs/raft/index.ts'
 import type { Clock, Random } from '../../ports/clock.ts'
@@ -10,7 +10,7 @@ import type { CtlConfiguration } from '../configuration/configuration.ts'
 import { CtlError, SetupError } from '../errors.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
-import { type RaftAnswer, RaftFigures, type RaftGroup, type RaftMember, type RaftStatus } from '../session.ts'
+import { type RaftAnswer, RaftFigures, type RaftGroup, type RaftStatus } from '../session.ts'
 import { withQuietRetries } from './stores.ts'
 
 /** Connects `matriarchctl` to the built-in Raft group as a client without a vote, to show its status and to change its members. */
@@ -59,27 +59,32 @@ function bodyOf(asked: Awaited<ReturnType<RaftClient['ask']>>): JsonObject {
   throw new SetupError(`No member of the Raft group answers: ${asked.reason}`)
 }
 
+export const ListedMembers = s.lazy(() =>
+  s.listOf(
+    s.object({
+      address: s.or(s.text, ''),
+      voter: s.flag,
+      staysLearner: s.mark,
+      leader: s.flag,
+      connected: s.flag,
+      /** The Raft leader has heard from it recently. Other members cannot tell. */
+      active: s.orNull(s.boolean),
+      match: s.orNull(s.number),
+    }),
+  ),
+)
+
 function statusOf(body: JsonObject): RaftStatus {
   const { failed, members } = body
   if (typeof failed === 'string') throw new CtlError(failed)
   return {
     ...s.readFields(RaftFigures, body),
-    members: Array.isArray(members) ? members.filter(isObject).map(memberOf) : [],
-  }
-}
-
-/**
- * Reads one member of a status answer. `active` says that the Raft leader has heard from it recently. Where that is missing, an open connection
- * counts as contact (`isThere`). `match` is the last log index that the member is known to have.
- */
-function memberOf({ address, voter, staysLearner, leader, connected, match, active }: JsonObject): RaftMember {
-  return {
-    address: typeof address === 'string' ? address : '',
-    isVoter: voter === true,
-    ...(staysLearner === true && { staysLearner }),
-    isLeader: leader === true,
-    isThere: typeof active === 'boolean' ? active : connected === true,
-    match: typeof match === 'number' ? match : null,
+    members: (s.read(ListedMembers, members) ?? []).map(({ voter, leader, connected, active, ...member }) => ({
+      ...member,
+      isVoter: voter,
+      isLeader: leader,
+      isThere: active ?? connected,
+    })),
   }
 }
 

@@ -4,13 +4,11 @@
  */
 import { agentKind, isOutdated } from '../../cluster/agent-kind.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
-import { parseProblems } from '../../cluster/reports/member-problem.ts'
-import { parseVote } from '../../cluster/reports/vote.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { isInService, statusOf, waitForMembers } from '../follow.ts'
+import { waitForMembers } from '../follow.ts'
+import { isInService, statusOf, type LiveStatus } from '../members/live-status.ts'
 import { callMember, hasStatus, saysBusy, textOf } from '../members/calls.ts'
 import { lastingObstacle, poll } from '../poll.ts'
 import type { Session } from '../session.ts'
@@ -55,7 +53,7 @@ async function discardData(session: Session, target: Target): Promise<string | n
   if (refusal !== null) return refusal
   const isCopying = async (): Promise<boolean> => {
     const status = await statusOf(session, target)
-    return status?.['state'] === 'creating replica' || status?.['role'] === 'uninitialized'
+    return status?.state === 'creating replica' || status?.role === 'uninitialized'
   }
   let attempts = 1
   const outcome = await poll(session, { everyMs: COPY_POLL_MS, limitMs: DAY_MS }, async () => {
@@ -109,16 +107,16 @@ export async function awaitReplicas(
   const refusals = new Set<string>()
   const lastProgress = new Map<string, { readonly progress: string; readonly since: Instant }>()
   // Whether a replica's state, timeline and WAL position have stood still for too long. A starting server may be replaying WAL, so it is exempt.
-  const isStuck = (name: string, status: JsonObject): boolean => {
-    const progress = JSON.stringify([status['state'], status['timeline'], status['xlog']])
+  const isStuck = (name: string, status: LiveStatus): boolean => {
+    const progress = JSON.stringify([status.state, status.timeline, status.xlog])
     if (lastProgress.get(name)?.progress !== progress) lastProgress.set(name, { progress, since: clock.now() })
     const stillMs = elapsedMs(lastProgress.get(name)?.since ?? clock.now(), clock.now())
-    return status['state'] !== 'starting' && stillMs > PATIENCE_MS + 3 * settings.loopWaitMs
+    return status.state !== 'starting' && stillMs > PATIENCE_MS + 3 * settings.loopWaitMs
   }
-  const copyIfNeeded = async (target: Target, status: JsonObject): Promise<void> => {
-    const cannotRewind = parseProblems(status['problems']).some(({ code }) => code === 'cannot_rewind')
+  const copyIfNeeded = async (target: Target, status: LiveStatus): Promise<void> => {
+    const cannotRewind = status.problems.some(({ code }) => code === 'cannot_rewind')
     // A delayed replica would reach the new timeline only after its delay, which may be hours.
-    const isDelayed = parseVote(status['vote'])?.replayWaits === true
+    const isDelayed = status.vote?.replayWaits === true
     if (copied.has(target.name) || !(isStuck(target.name, status) || cannotRewind || isDelayed)) return
     const refusal = await requestReinit(session, target, false)
     if (refusal === null) {
@@ -134,7 +132,7 @@ export async function awaitReplicas(
     finished: (name) => `${name} follows the restored data`,
     // The timeline is compared too, because a replica that is stuck on the abandoned timeline is in archive recovery, and so seems to be in
     // service.
-    isDone: (_name, status) => isInService(status) && Number(status['timeline']) >= (leader?.data.timeline ?? 0),
+    isDone: (_name, status) => isInService(status) && (status.timeline ?? -1) >= (leader?.data.timeline ?? 0),
     whileUnfinished: copyIfNeeded,
     limitMs: DAY_MS,
   })

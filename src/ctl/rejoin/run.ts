@@ -13,13 +13,12 @@ import {
   serversOf,
 } from '../../cluster/partner-site.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
-import { needsNoStream } from '../../cluster/reports/stream-need.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { generationInForce, type InPlaceRecord, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
 import { readGroup, readSnapshot, storeConfig } from '../dcs/reading.ts'
 import { allTargets, type Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { statusOf } from '../follow.ts'
+import { statusOf } from '../members/live-status.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { firstRow } from '../sql/ask.ts'
@@ -228,7 +227,7 @@ async function awaitRejoin(session: Session, cluster: string): Promise<void> {
     for (const target of allTargets(snapshot)) {
       const { state, role, replicationState } = target.member.data
       if (state !== 'running' || role !== 'replica' || replicationState === 'streaming') continue
-      if (needsNoStream((await statusOf(session, target)) ?? {})) withoutStream.push(target.name)
+      if ((await statusOf(session, target))?.needsNoStream) withoutStream.push(target.name)
     }
     const pending = pendingSteps(view, withoutStream)
     for (const step of pending) if (!shown.includes(step)) terminal.write(`${printSeconds(clock.wallMs())} ${step}\n`)

@@ -1,5 +1,5 @@
+import { type PendingChange, pendingChanges } from '../members/pending-changes.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
-import { isObject, type Json } from '../../cluster/text/json.ts'
 import type { Target } from '../dcs/snapshot.ts'
 
 /** PostgreSQL stops a standby's replay if one of these settings is lower than on its primary. */
@@ -28,20 +28,16 @@ export function inRestartOrder(members: readonly Target[]): readonly Target[] {
   return [...trial, ...leaders, ...replicas]
 }
 
-/** Returns the settings of `NOT_BELOW_LEADER` that a pending restart lowers. `reasons` is a member's `pending_restart_reason`. */
-export function loweredLimits(reasons: Json | undefined): string[] {
-  return Object.entries(isObject(reasons) ? reasons : {})
-    .filter((entry) => changeOf(entry) === 'lowered')
-    .map(([name]) => name)
+/** Returns the settings of `NOT_BELOW_LEADER` that these changes lower. */
+export function loweredLimits(changes: readonly PendingChange[]): string[] {
+  return changes.filter((one) => changeOf(one) === 'lowered').map(({ name }) => name)
 }
 
 function changesOf({ member }: Target): Change[] {
-  const reasons = member.data.raw['pending_restart_reason']
-  return Object.entries(isObject(reasons) ? reasons : {}).map(changeOf)
+  return pendingChanges(member.data.raw['pending_restart_reason']).map(changeOf)
 }
 
-function changeOf([name, reason]: readonly [string, Json | undefined]): Change {
-  if (!NOT_BELOW_LEADER.includes(name) || !isObject(reason)) return 'other'
-  const [before, after] = [Number(reason['old_value']), Number(reason['new_value'])]
-  return after > before ? 'raised' : after < before ? 'lowered' : 'other'
+function changeOf({ name, before, after }: PendingChange): Change {
+  const growth = NOT_BELOW_LEADER.includes(name) ? Number(after) - Number(before) : 0
+  return growth > 0 ? 'raised' : growth < 0 ? 'lowered' : 'other'
 }

@@ -1,13 +1,11 @@
 /** Chooses the next step of `restart --rolling`, which restarts the replicas one by one and then moves the leader away by a switchover. */
 
+import { pendingChanges } from '../members/pending-changes.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
-import { parseProblems } from '../../cluster/reports/member-problem.ts'
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { printServerVersion } from '../../cluster/text/quantities.ts'
-import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import { type Group, promotionCandidates, type Target } from '../dcs/snapshot.ts'
-import { isInService, isLeading } from '../follow.ts'
+import { isInService, isLeading, type LiveStatus } from '../members/live-status.ts'
 import { nameList } from '../members/selection.ts'
 import { loweredLimits } from './restart-order.ts'
 
@@ -17,8 +15,8 @@ import { loweredLimits } from './restart-order.ts'
  */
 
 export interface LiveMember extends Target {
-  /** Its answer to `GET /patroni`, which is newer than its key in the DCS, or `null` if there is none. */
-  readonly status: JsonObject | null
+  /** It is `null` if the member does not answer. */
+  readonly status: LiveStatus | null
 }
 
 /** Which members the user wants restarted. */
@@ -38,7 +36,7 @@ export type RollingStep =
 
 /** Whether the member has settings, or a new minor version, that wait for a restart. */
 export function hasPendingRestart({ status }: LiveMember): boolean {
-  return status?.['pending_restart'] === true
+  return status?.pending_restart === true
 }
 
 export function isSelectedForRestart(member: LiveMember, { names, onlyPending }: RollingRequest): boolean {
@@ -64,7 +62,7 @@ export function nextRollingStep(group: Group, members: readonly LiveMember[], du
  */
 function whyLeaderCannotSwitch({ name, group, status }: LiveMember): string | null {
   const inPlace = `restart ${name} in place, without --rolling`
-  const lowered = loweredLimits(status?.['pending_restart_reason'])
+  const lowered = loweredLimits(pendingChanges(status?.pending_restart_reason))
   if (lowered.length > 0) return `no replica can lower ${lowered.join(', ')} before its leader has: ${inPlace}`
   if (promotionCandidates(group).length === 0) return `no member can take over from ${name}: ${inPlace}`
   return group.view.failover?.scheduledAt ? 'a switchover is scheduled: wait for it, or flush it' : null
@@ -79,8 +77,8 @@ function whyNotReady({ view }: Group, members: readonly LiveMember[]): string | 
     if (status === null) return `${name} does not answer`
     // A member is ready if its server runs, gets WAL where it should, and leads exactly if the member holds the lock.
     if (isInService(status) && isLeading(status) === (name === leader)) continue
-    const words = [status['role'], status['state']].filter(isTruthy).map((word) => textForm(word))
-    const problems = parseProblems(status['problems']).map(({ text }) => `; ${text}`)
+    const words = [status.role, status.state].filter(Boolean)
+    const problems = status.problems.map(({ text }) => `; ${text}`)
     return `${name} is not in service (${words.join(', ')}${problems.join('')})`
   }
   return null
@@ -106,14 +104,13 @@ function planSwitchover(leader: LiveMember, members: readonly LiveMember[]): Rol
 }
 
 function runningVersion({ status }: LiveMember): number {
-  return Number(status?.['server_version'] ?? 0)
+  return status?.server_version ?? 0
 }
 
 /** The version number of the installed binaries. If it differs from the running one, the agent reports it as a reason for a restart. */
 function versionAfterRestart(member: LiveMember): number {
   const running = runningVersion(member)
-  const reasons = member.status?.['pending_restart_reason']
-  const update = isObject(reasons) ? reasons['server_version'] : null
-  const minor = isObject(update) ? /^\d+\.(\d+)$/.exec(textForm(update['new_value']))?.[1] : undefined
+  const update = pendingChanges(member.status?.pending_restart_reason).find(({ name }) => name === 'server_version')
+  const minor = /^\d+\.(\d+)$/.exec(update?.after ?? '')?.[1]
   return minor === undefined ? running : running - (running % 100) + Number(minor)
 }

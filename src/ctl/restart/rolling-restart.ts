@@ -2,11 +2,10 @@
 // cannot take down all of them.
 
 import { lockOwner } from '../../cluster/keys/view.ts'
-import { parseProblems } from '../../cluster/reports/member-problem.ts'
-import { needsNoStream } from '../../cluster/reports/stream-need.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { isInService, isLeading, type MemberWait, statusOf, waitForMembers } from '../follow.ts'
+import { type MemberWait, waitForMembers } from '../follow.ts'
+import { isInService, isLeading, statusOf } from '../members/live-status.ts'
 import { hasStatus, textOf } from '../members/calls.ts'
 import { nameList } from '../members/selection.ts'
 import type { MemberAnswer, Session } from '../session.ts'
@@ -69,14 +68,14 @@ function backAsBefore({ name, member, group }: Target): MemberWait {
   return {
     ...BACK_IN_SERVICE,
     isDone: (_name, status) =>
-      status['state'] === 'running' &&
-      (!streamed || isLeading(status) || status['replication_state'] === 'streaming' || needsNoStream(status)),
+      status.state === 'running' &&
+      (!streamed || isLeading(status) || status.replication_state === 'streaming' || status.needsNoStream),
   }
 }
 
 /** Logs why a restart failed, from the problems that the member reports. */
 export async function logRestartFailure(session: Session, target: Target): Promise<void> {
-  const problems = parseProblems((await statusOf(session, target))?.['problems'])
+  const problems = (await statusOf(session, target))?.problems ?? []
   for (const { code, text } of problems)
     if (code === 'parameters_reverted' || code === 'cannot_start') session.log.warning(`${target.name}: ${text}`)
 }

@@ -1,12 +1,11 @@
+import { pendingChanges } from '../members/pending-changes.ts'
 import { successText } from '../../cluster/switchover-check.ts'
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type KeyTreeId, readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Group, loopWaitSeconds, type Snapshot } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { DROPPED, lateOutcome, leavesOutcomeOpen } from '../failover/late-outcome.ts'
-import { statusOf } from '../follow.ts'
+import { statusOf } from '../members/live-status.ts'
 import { callMember, hasStatus, reportFailure, saysBusy, textOf } from '../members/calls.ts'
 import { nameList } from '../members/selection.ts'
 import { sleep } from '../poll.ts'
@@ -161,11 +160,8 @@ function headingOf({ kind, member }: Action): string {
 }
 
 function pendingText({ status }: LiveMember): string {
-  const reasons = status?.['pending_restart_reason']
-  const change = (reason: JsonObject): string =>
-    `: ${textForm(reason['old_value'])} -> ${textForm(reason['new_value'])}`
-  return Object.entries(isObject(reasons) ? reasons : {})
-    .map(([name, reason]) => name + (isObject(reason) ? change(reason) : ''))
+  return pendingChanges(status?.pending_restart_reason)
+    .map(({ name, before, after }) => `${name}: ${before} -> ${after}`)
     .join(', ')
 }
 

@@ -1,3 +1,4 @@
+import { type PendingChange, pendingChanges } from '../members/pending-changes.ts'
 import type { MemberRow, WalPosition } from '../../cluster/reports/member-rows.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, roundHalfEven, textForm } from '../../cluster/text/values.ts'
@@ -89,7 +90,7 @@ function cellsOf(row: MemberRow, cluster: string, group: number | null, showPort
     TL: typeof timeline === 'number' || typeof timeline === 'string' ? timeline : '',
     ...positionCells(row),
     'Pending restart': isTruthy(row.published['pending_restart']) ? '*' : '',
-    'Pending restart reason': pendingReasons(row.published['pending_restart_reason']).map(printReason).join('\n'),
+    'Pending restart reason': pendingChanges(row.published['pending_restart_reason']).map(printReason).join('\n'),
     'Scheduled restart': scheduledRestart(row.published['scheduled_restart']),
     Tags: isObject(tags) && isTruthy(tags) ? tags : '',
   }
@@ -124,21 +125,8 @@ function megabytes(position: WalPosition | null): number | string {
   return position.lag === null ? 'unknown' : roundHalfEven(position.lag / 1024 ** 2)
 }
 
-interface PendingReason {
-  readonly name: string
-  readonly change: string
-}
-
-function pendingReasons(value: Json | undefined): PendingReason[] {
-  if (!isObject(value)) return []
-  return Object.entries(value).map(([name, reason]) => {
-    const { old_value: before, new_value: after } = isObject(reason) ? reason : {}
-    return { name, change: `${textForm(before)}->${textForm(after)}` }
-  })
-}
-
-function printReason({ name, change }: PendingReason): string {
-  return `${name}: ${change}`
+function printReason({ name, before, after }: PendingChange): string {
+  return `${name}: ${before}->${after}`
 }
 
 /** The pending-restart reason of a server that was started before its agent, and with other configuration files. No single setting has changed. */
@@ -146,10 +134,10 @@ const OTHER_FILES = 'config_file: the server still reads other files'
 
 /** Hides long reasons, which would push everything else off the screen in a pretty table. */
 export function shortenedReasons(row: MemberRow): string {
-  return pendingReasons(row.published['pending_restart_reason']).map(shortenedReason).join('\n')
+  return pendingChanges(row.published['pending_restart_reason']).map(shortenedReason).join('\n')
 }
 
-function shortenedReason(reason: PendingReason): string {
+function shortenedReason(reason: PendingChange): string {
   if (reason.name === 'config_file') return OTHER_FILES
   const text = printReason(reason)
   return text.length > 50 ? `${reason.name}: [hidden - too long]` : text
