@@ -3,8 +3,7 @@
  * built-in Raft also a voter, and adds their reports to the error.
  */
 
-import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { type LiveStatus, readLiveStatus } from '../members/live-status.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { JournalPage } from '../../ports/journal-records.ts'
 import { SetupError } from '../errors.ts'
@@ -20,14 +19,7 @@ export interface DirectMemberReport {
   readonly name: string
   readonly apiUrl: string
   /** A string is the reason why there is no answer. */
-  readonly status: MemberStatus | string
-}
-
-interface MemberStatus {
-  readonly role: string
-  readonly state: string
-  readonly inFailsafeMode: boolean
-  readonly problems: readonly MemberProblem[]
+  readonly status: LiveStatus | string
 }
 
 /** The DCS does not answer. The message includes the reports of the members that could be asked. */
@@ -84,22 +76,11 @@ async function askMembers(
   return Promise.all(
     addresses.map(async ([name, apiUrl]): Promise<DirectMemberReport> => {
       const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni', limitMs: LIMIT_MS })
-      const status = answer.kind === 'answered' ? parseStatus(answer.body) : answer.reason
-      return { name, apiUrl, status }
+      if (answer.kind !== 'answered') return { name, apiUrl, status: answer.reason }
+      const document = documentOf(answer)
+      return { name, apiUrl, status: document ? readLiveStatus(document) : 'its answer can not be understood' }
     }),
   )
-}
-
-function parseStatus(body: string): MemberStatus | string {
-  const document = parseJson(body)
-  if (!isObject(document)) return 'its answer can not be understood'
-  const { role, state, problems, failsafe_mode_is_active: failsafe } = document
-  return {
-    role: typeof role === 'string' ? role : 'unknown',
-    state: typeof state === 'string' ? state : 'unknown',
-    inFailsafeMode: failsafe === true,
-    problems: parseProblems(problems),
-  }
 }
 
 function membersText(members: readonly DirectMemberReport[]): string[] {
@@ -123,7 +104,7 @@ function isPrimary({ status }: DirectMemberReport): boolean {
 
 export function memberReportText({ status }: DirectMemberReport): string {
   if (typeof status === 'string') return `does not answer: ${status}`
-  const words = `${status.role}, ${status.state}${status.inFailsafeMode ? ', in failsafe mode' : ''}`
+  const words = `${status.role ?? 'unknown'}, ${status.state}${status.failsafe_mode_is_active ? ', in failsafe mode' : ''}`
   return [words, ...status.problems.map(({ text }) => text)].join('; ')
 }
 

@@ -1,6 +1,8 @@
 // Builds the files of the support bundle of `matriarchctl report`. The redaction first learns the secrets from the configuration, and then masks them
 // in every text. `gaps` lists what the bundle lacks, for its reader.
 
+import { StatusDocument } from '../../cluster/reports/member-status.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import { isObject, type Json, type JsonObject, parseJson, sectionOf } from '../../cluster/text/json.ts'
 import { printServerVersion } from '../../cluster/text/quantities.ts'
@@ -74,9 +76,8 @@ function dcsKeysDocument({ initialize, leader, status, sync, failover, members }
 }
 
 function versionsOf([name, status]: readonly [string, JsonObject]): string {
-  const server = status['server_version']
-  const postgres = typeof server === 'number' && server > 0 ? printServerVersion(server) : 'unknown'
-  return `${name}: agent ${textForm(sectionOf(status, 'patroni')['version'] ?? 'unknown')}, PostgreSQL ${postgres}`
+  const { patroni, server_version: server = 0 } = s.readFields(StatusDocument, status)
+  return `${name}: agent ${patroni.version || 'unknown'}, PostgreSQL ${server > 0 ? printServerVersion(server) : 'unknown'}`
 }
 
 function mapStrings(value: Json, change: (text: string) => string): Json {
