@@ -2,7 +2,6 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AMCHECK_SINCE } from '../cluster/reports/missing-program.ts'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
-import { writeFile } from '../files/write.ts'
 import { missingAmcheck } from '../pg-tools/amcheck.ts'
 import {
   type CopyServer,
@@ -11,7 +10,7 @@ import {
   removeTree,
   stopCopy,
   whyNotEnoughSpace,
-  withSocketFolder,
+  withTrustingServer,
 } from '../pg-tools/copy.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
@@ -76,18 +75,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
     // If this member has a tablespace that is newer than the backup, the copy would replay its creation, and could write into the member's folder.
     const overlap = await tablespaceObstacle(dataDir, source.dataDir)
     if (overlap !== null) return { kind: 'not made', reason: overlap }
-    const accessFile = join(folder, 'pg_hba.conf')
-    await writeFile(accessFile, 'local all all trust\n')
-    return await withSocketFolder(async (socketDir) => {
-      const place: CopyServer = {
-        dataDir,
-        binDir,
-        port: '5432',
-        socketDir,
-        listen: '',
-        accessFile,
-        logFile: join(folder, 'log'),
-      }
+    return await withTrustingServer({ dataDir, binDir, logFile: join(folder, 'log') }, async (place) => {
       try {
         const recoveryFailure = await recoverWithProgress(place, progressContext)
         const earlyEnd = goal && (await detectEarlyEnd(place, goal, recoveryFailure))

@@ -187,6 +187,18 @@ export function withSocketFolder<T>(work: (folder: string) => Promise<T>): Promi
   return withScratchFolder({ prefix: 'matriarch-copy-' }, work)
 }
 
+/** Gives `work` the settings of a server that trusts every login, on a socket that only this user can reach. Nobody may know a backup's passwords. */
+export function withTrustingServer<T>(
+  files: Pick<CopyServer, 'dataDir' | 'binDir' | 'logFile'>,
+  work: (server: CopyServer) => Promise<T>,
+): Promise<T> {
+  return withSocketFolder(async (socketDir) => {
+    const accessFile = join(socketDir, 'pg_hba.conf')
+    await writeFile(accessFile, 'local all all trust\n')
+    return work({ ...files, port: '5432', socketDir, listen: '', accessFile })
+  })
+}
+
 /** Retries, because WAL-G's prefetch processes go on writing for a moment after the server has ended. */
 export function removeTree(path: string): Promise<void> {
   return rm(path, { recursive: true, force: true, maxRetries: 10 })

@@ -2,7 +2,7 @@
  * A restored backup has the configuration of the live cluster. Started unchanged, its server could take the changes of the cluster's subscriptions,
  * run its scheduled jobs or write into its tablespaces. This starts such a copy without those effects.
  */
-import { existsSync } from 'node:fs'
+import { missingLibraries } from './installation.ts'
 import { readdir, readFile, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { appendFile } from '../files/write.ts'
@@ -101,13 +101,4 @@ async function installedLibraries(
   const missing = missingLibraries(binDir, names)
   if (missing.length === 0) return {}
   return { shared_preload_libraries: names.filter((name) => !missing.includes(name)).join() }
-}
-
-/** @returns the libraries that this installation certainly lacks. A name with a path or quotes is left for the server to judge */
-export function missingLibraries(binDir: string,
-  names: readonly string[],
-): readonly string[] {
-  const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))
-  // Every installation has plpgsql. If it is not in this folder, the libraries are elsewhere.
-  return isInstalled('plpgsql') ? names.filter((name) => /^[\w-]+$/.test(name) && !isInstalled(name)) : []
 }

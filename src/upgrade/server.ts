@@ -3,6 +3,8 @@ import { sessionOptions } from '../cluster/connections/session-settings.ts'
 /** The database in which queries about the whole cluster run. */
 export const MAINTENANCE_DATABASE = 'postgres'
 
+export const USER_DATABASES_SQL = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate'
+
 /** The values are the texts that the server sent. */
 export type Rows = readonly (readonly (string | null)[])[]
 

@@ -3,7 +3,6 @@
  * binaries are chosen first, and a target that is known to be out of reach is refused before anything is written.
  */
 
-import { join } from 'node:path'
 import { type Backup, backupBefore, type Repository } from '../../backup/core/repository.ts'
 import {
   backupFor,
@@ -28,7 +27,7 @@ import type { BackupToolName } from '../../cluster/settings/backup-plan.ts'
 import { tooOld } from '../../cluster/supported-server.ts'
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import { type Timeline, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
-import { runTool } from '../../pg-tools/tool.ts'
+import { packageBinDirs, releaseIn } from '../../pg-tools/installation.ts'
 import { skipTimelines } from '../../postgres/wal/passed-timelines.ts'
 import { integer } from '../cli/command.ts'
 import type { Group } from '../dcs/snapshot.ts'
@@ -76,10 +75,6 @@ export const TIMELINE_OPTION = integer(
 )
 
 const ARCHIVE_LIMIT_MS = 70_000
-const PACKAGE_BIN_DIRS: readonly ((major: string) => string)[] = [
-  (major) => `/usr/lib/postgresql/${major}/bin`,
-  (major) => `/usr/pgsql-${major}/bin`,
-]
 
 /**
  * Finds the backup for a recovery target, in the repository as this host sees it. The stages are:
@@ -263,13 +258,11 @@ export async function binDirFor(major: string, given: string | null, { config, s
   const configured = config.member?.binDir ?? null
   const folders =
     given === null
-      ? [...(configured === null ? [] : [configured]), ...PACKAGE_BIN_DIRS.map((folder) => folder(major))]
+      ? [...(configured === null ? [] : [configured]), ...packageBinDirs(major)]
       : [given]
   for (const folder of folders) {
-    const versionRun = await runTool([join(folder, 'postgres'), '--version'], { limitMs: 10_000, signal })
-    const version =
-      versionRun.kind === 'done' ? /\(PostgreSQL\) (\d+(?:\.\d+)?)/.exec(versionRun.output)?.[1] : undefined
-    if (version !== undefined && (version === major || version.split('.')[0] === major)) return folder
+    const release = await releaseIn(folder, signal)
+    if (release !== null && (release === major || Number.parseInt(release, 10) === Number(major))) return folder
   }
   throw new CtlError(
     `The backups are of PostgreSQL ${major}, which is not in ${folders.join(', ')}. If it is elsewhere, say so: --bin-dir PATH`,

@@ -22,7 +22,7 @@ import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import type { RestartPurpose } from '../../cluster/reports/journal-event.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { type CopyServer, signalCopy, stopCopy } from '../../pg-tools/copy.ts'
+import { type CopyServer, signalCopy, stopCopy, withTrustingServer } from '../../pg-tools/copy.ts'
 import { POINT_OPTIONS } from '../backups/options.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
@@ -53,7 +53,7 @@ import {
   suspendStrictMode,
   warnWithoutStandby,
 } from '../recovery/ending.ts'
-import { setPasswords, withPrivateServerSettings } from '../recovery/passwords.ts'
+import { setPasswords } from '../recovery/passwords.ts'
 import { awaitReplicas, copyOlderReplicas } from '../recovery/replicas.ts'
 import type { LocalMember, Session } from '../session.ts'
 import { confirmName } from '../term/prompts.ts'
@@ -196,7 +196,8 @@ function replaceData(
 ): Promise<void> {
   const { terminal } = session
   const { dataDir } = own
-  return withPrivateServerSettings(restoreStagingDir(dataDir), origin.binDir, async (place) => {
+  const staging = restoreStagingDir(dataDir)
+  return withTrustingServer({ dataDir: staging, binDir: origin.binDir, logFile: `${staging}.log` }, async (place) => {
     const obstacle = (await swapObstacle(dataDir)) ?? (await copyPlaceObstacle(place, origin.backup))
     if (obstacle !== null) throw new CtlError(obstacle)
     await writeRestoreMarker(dataDir, { target: asked, hasPaused: false })

@@ -28,7 +28,7 @@ import { loadCache, saveCache } from '../../config/cache.ts'
 import { at } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
 import { hostTls } from '../../config/tls/certificate-change.ts'
-import { type CopyServer, makeFolder, stopCopy } from '../../pg-tools/copy.ts'
+import { type CopyServer, makeFolder, stopCopy, withTrustingServer } from '../../pg-tools/copy.ts'
 import { syncDirectory } from '../../postgres/files.ts'
 import { createGroupOffline } from '../../raft/node/offline.ts'
 import {
@@ -51,7 +51,7 @@ import { confirmName } from '../term/prompts.ts'
 import { strictModeText } from './ending.ts'
 import { clusterPrefix, ownRaftOptions, whatStillRuns } from './look.ts'
 import { keysForSolePrimary, recoveredConfig, withPrefix } from './new-group.ts'
-import { setPasswords, withPrivateServerSettings } from './passwords.ts'
+import { setPasswords } from './passwords.ts'
 
 interface Request {
   readonly cluster: string
@@ -229,7 +229,7 @@ function restore(
 ): Promise<{ readonly systemIdentifier: string; readonly place: CopyServer }> {
   const { terminal, clock } = session
   const { binDir, backup, until } = origin
-  return withPrivateServerSettings(dataDir, binDir, async (place) => {
+  return withTrustingServer({ dataDir, binDir, logFile: `${dataDir}.log` }, async (place) => {
     // This removes what a killed run has left. A run as root removes nothing, because `copyPlaceObstacle` is about to refuse it.
     if (process.geteuid?.() !== 0) await removeUnfinished(place)
     const obstacle = await copyPlaceObstacle(place, backup)

@@ -2,31 +2,13 @@
  * A restored backup has the role passwords of its time, which may differ from the agents' present ones. So before the restored copy joins the
  * cluster, it is started in private and gets the passwords of this host's configuration file.
  */
-import { join } from 'node:path'
 import { sessionOptions } from '../../cluster/connections/session-settings.ts'
 import { quoteIdentifier, quoteLiteral } from '../../cluster/text/sql.ts'
 import { textAt } from '../../config/document-path.ts'
-import { writeFile } from '../../files/write.ts'
-import { type CopyServer, withSocketFolder } from '../../pg-tools/copy.ts'
+import type { CopyServer } from '../../pg-tools/copy.ts'
 import { isSecretOf, scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { CtlError } from '../errors.ts'
 import type { LocalMember, Session } from '../session.ts'
-
-/**
- * Gives `work` the settings for running a restored copy in private. Nobody may know the passwords in the backup any more, so the copy trusts every
- * login, on a socket that only this user can reach.
- */
-export function withPrivateServerSettings<T>(
-  dataDir: string,
-  binDir: string,
-  work: (place: CopyServer) => Promise<T>,
-): Promise<T> {
-  return withSocketFolder(async (socketDir) => {
-    const accessFile = join(socketDir, 'pg_hba.conf')
-    await writeFile(accessFile, 'local all all trust\n')
-    return work({ dataDir, binDir, port: '5432', socketDir, listen: '', accessFile, logFile: `${dataDir}.log` })
-  })
-}
 
 /**
  * Sets the passwords of the agents' database roles in a running restored copy to those in this host's configuration file. With the passwords from

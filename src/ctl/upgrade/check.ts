@@ -17,7 +17,7 @@ import { targetFacts } from '../../upgrade/check/target-facts.ts'
 import type { SourceFacts, TargetFacts } from '../../upgrade/core/facts.ts'
 import { blocker, warning, type Finding } from '../../upgrade/core/finding.ts'
 import { findingsInPlace, findingsOf } from '../../upgrade/core/findings.ts'
-import { MAINTENANCE_DATABASE, type Server } from '../../upgrade/server.ts'
+import { queryValue, type Server } from '../../upgrade/server.ts'
 import { ServerRefused } from '../../upgrade/server.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
@@ -154,8 +154,7 @@ const ARCHIVE_COMMAND = `SELECT pg_catalog.current_setting('archive_command') WH
  * tool on this host is checked.
  */
 async function checkArchiver(server: Server, major: number, signal: AbortSignal): Promise<readonly Finding[]> {
-  const [row] = await server.rows(MAINTENANCE_DATABASE, ARCHIVE_COMMAND)
-  const archiver = archiverIn(row?.[0] ?? '')
+  const archiver = archiverIn((await queryValue(server, ARCHIVE_COMMAND)) ?? '')
   return archiver ? archiverFindings(archiver, await versionOf(archiver, signal), major) : []
 }
 

@@ -18,7 +18,7 @@ import { trySchema } from '../../upgrade/check/schema-trial.ts'
 import { librarySettings } from '../../upgrade/check/server-settings.ts'
 import { collationVersion, findInstallation, type Installation } from '../../upgrade/check/target.ts'
 import { logFolderOf } from '../../upgrade/copy/logs.ts'
-import { copyAccessFiles, makeNewData } from '../../upgrade/copy/new-data.ts'
+import { copyAccessFiles, makeNewData, type NewDataRequest } from '../../upgrade/copy/new-data.ts'
 import type { SourceFacts } from '../../upgrade/core/facts.ts'
 import { newMemberDocument } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer } from '../../upgrade/core/record.ts'
@@ -118,7 +118,7 @@ export async function copyCluster(
     const { newDataDir, workDir } = takeCopyFolder(dataDir)
     let position = ''
     const display = new ProgressDisplay(session)
-    const request: Parameters<typeof makeNewData>[0] = {
+    const request: NewDataRequest = {
       from: copySource(session, group),
       old,
       target,

@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { agentKind } from '../../cluster/agent-kind.ts'
+import { foreignAgentsRefusal } from '../../upgrade/core/in-place/plan.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { capacityOf } from '../../upgrade/check/inspect.ts'
@@ -102,9 +102,8 @@ async function checkAndRecordUpgrade(
   options: PrepareOptions,
 ): Promise<UpgradeRecord> {
   const { view } = group
-  const others = view.members.filter(({ data }) => agentKind(data) !== 'matriarch').map(({ name }) => name)
-  if (others.length > 0)
-    throw new CtlError(`These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`)
+  const refusal = foreignAgentsRefusal(view.members)
+  if (refusal !== null) throw new CtlError(refusal)
   if (!view.config) throw new CtlError(`${scope} has no dynamic configuration`)
   // A cluster that was the target of an earlier upgrade still points to its source.
   const earlier = parseUpgradePointer(view.config.document['upgrade'])

@@ -16,7 +16,7 @@ import type { Login } from '../../upgrade/login.ts'
 import { findInstallation, type Installation } from '../../upgrade/check/target.ts'
 import { isEmptyOrMissing } from '../../upgrade/copy/base-copy.ts'
 import { logFolderOf } from '../../upgrade/copy/logs.ts'
-import { makeNewData } from '../../upgrade/copy/new-data.ts'
+import { makeNewData, type NewDataRequest } from '../../upgrade/copy/new-data.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import type { LocalMember, Session } from '../session.ts'
@@ -99,7 +99,7 @@ export async function rehearse(session: Session, server: LeaderServer, rehearsal
   )
   try {
     const display = new ProgressDisplay(session)
-    const request: Parameters<typeof makeNewData>[0] = {
+    const request: NewDataRequest = {
       from,
       old,
       target,

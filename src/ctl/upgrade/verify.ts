@@ -32,11 +32,8 @@ import { LeaderServer } from './leader-server.ts'
 import { type ClusterSide, isSubscribed, readUpgradeRecordOf, withSides } from './sides.ts'
 import { agentRoles, differenceLines, searchPathTexts } from './status.ts'
 
-/**
- * The two clusters of the upgrade: first the `publisher`, which serves the clients, then the `subscriber`, which subscribes
- * to it.
- */
-type Sides = readonly [ClusterSide, ClusterSide]
+/** The publisher is the cluster that serves the clients. */
+type Sides = readonly [publisher: ClusterSide, subscriber: ClusterSide]
 
 /** What there is to check in one database. */
 interface DatabaseChecks {

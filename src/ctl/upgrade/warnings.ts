@@ -4,7 +4,7 @@ import { DISCARDS_WAL } from '../../cluster/wal/archiving.ts'
 import { notCarriedOver, type Setup } from '../../upgrade/core/left-behind.ts'
 import type { UpgradeRecord } from '../../upgrade/core/record.ts'
 import { USER_SCHEMA } from '../../upgrade/following/definitions.ts'
-import { MAINTENANCE_DATABASE, type Server, ServerRefused } from '../../upgrade/server.ts'
+import { MAINTENANCE_DATABASE, queryValue, type Server, ServerRefused } from '../../upgrade/server.ts'
 import { readGroup } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
@@ -50,7 +50,7 @@ export async function warnOfJobs(
   const [from, to] = [Number(source.login.port), Number(next.login.port)]
   // With background workers, pg_cron opens no connections, so the port does not matter.
   const sql = `SELECT current_setting('cron.database_name', true) WHERE current_setting('cron.use_background_workers', true) = 'off'`
-  const database = (await source.rows(MAINTENANCE_DATABASE, sql))[0]?.[0]
+  const database = await queryValue(source, sql)
   if (!database || from === to) return
   // An error is ignored, because pg_cron's library can be loaded although the extension or its database does not exist.
   const jobs = await source

@@ -1,6 +1,6 @@
 // The trial restore of the schema, pg_upgrade and the copy for a logical upgrade run temporary servers on the data of the cluster. These servers
 // need the cluster's libraries and limits, and must not run its background jobs.
-import { missingLibraries } from '../../pg-tools/isolation.ts'
+import { missingLibraries } from '../../pg-tools/installation.ts'
 import { join } from 'node:path'
 import { parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'

@@ -1,6 +1,7 @@
 /*
  * Finds the new major version of an upgrade on this host, and what it brings: extensions, libraries and the C library's collations.
  */
+import { packageBinDirs, releaseIn } from '../../pg-tools/installation.ts'
 import { readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { runTool } from '../../pg-tools/tool.ts'
@@ -13,11 +14,6 @@ export interface Installation {
   readonly release: string
 }
 
-/** Where the packages of Debian and Red Hat put the programs. */
-const FOLDERS: readonly ((major: number) => string)[] = [
-  (major) => `/usr/lib/postgresql/${major}/bin`,
-  (major) => `/usr/pgsql-${major}/bin`,
-]
 const LIMIT_MS = 10_000
 
 /**
@@ -29,12 +25,10 @@ export async function findInstallation(
   given: string | null,
   signal: AbortSignal,
 ): Promise<Installation | readonly string[]> {
-  const folders = given === null ? FOLDERS.map((folder) => folder(major)) : [given]
+  const folders = given === null ? packageBinDirs(major) : [given]
   for (const binDir of folders) {
-    const result = await runTool([join(binDir, 'postgres'), '--version'], { limitMs: LIMIT_MS, signal })
-    const release =
-      result.kind === 'done' ? /\(PostgreSQL\) (\d+(?:\.\d+|[a-z]+\d*))/.exec(result.output)?.[1] : undefined
-    if (release !== undefined && Number.parseInt(release, 10) === major) return { binDir, major, release }
+    const release = await releaseIn(binDir, signal)
+    if (release !== null && Number.parseInt(release, 10) === major) return { binDir, major, release }
   }
   return folders
 }

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { ReportProgress } from '../../cluster/reports/work-progress.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { writeFile } from '../../files/write.ts'
-import { type CopyServer, makeFolder, stopCopy, withSocketFolder } from '../../pg-tools/copy.ts'
+import { type CopyServer, makeFolder, stopCopy, withTrustingServer } from '../../pg-tools/copy.ts'
 import { startIsolated } from '../../pg-tools/isolation.ts'
 import { sessionEnvironment } from '../../pg-tools/session-environment.ts'
 import { runTool } from '../../pg-tools/tool.ts'
@@ -57,7 +57,6 @@ export type NewData =
   | { readonly kind: 'failed'; readonly step: string; readonly reason: string }
 
 const DAY_MS = 86_400_000
-const PORT = '5432'
 
 /** Copies a running cluster and turns the copy into one of the new major version. The running cluster only sends its files. */
 export async function makeNewData(request: NewDataRequest, clock: Clock, signal: AbortSignal): Promise<NewData> {
@@ -65,20 +64,10 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
   const steps: Step[] = []
   await rm(workDir, { recursive: true, force: true })
   await makeFolder(workDir)
-  // The copy can trust every local client, because it listens on no TCP port, only on a socket in a temporary folder.
-  const accessFile = join(workDir, 'pg_hba.conf')
-  await writeFile(accessFile, 'local all all trust\n')
-  return withSocketFolder(async (socketDir) => {
-    const copy: CopyServer = {
-      dataDir: join(workDir, 'data'),
-      binDir: old.binDir,
-      port: PORT,
-      socketDir,
-      listen: '',
-      accessFile,
-      logFile: join(workDir, 'old.log'),
-    }
-    const newServer = { dataDir, binDir: target.binDir, socketDir, port: PORT, logFile: join(workDir, 'new.log') }
+  const copyFiles = { dataDir: join(workDir, 'data'), binDir: old.binDir, logFile: join(workDir, 'old.log') }
+  return withTrustingServer(copyFiles, async (copy) => {
+    const { socketDir, port } = copy
+    const newServer = { dataDir, binDir: target.binDir, socketDir, port, logFile: join(workDir, 'new.log') }
     // The pg_upgrade step replaces this with the cluster's bootstrap superuser, which may be another role than `user`.
     let superuser = user
     const plan: readonly (readonly [string, () => Promise<string | null>])[] = [
@@ -109,7 +98,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       ['check', () => inNewServer(() => finish(newServer, superuser))],
     ]
     const runClientTool = async (program: string, ...options: readonly string[]): Promise<string | null> => {
-      const login = loginArguments({ host: socketDir, port: PORT, user: superuser })
+      const login = loginArguments({ host: socketDir, port, user: superuser })
       const argv = [join(target.binDir, program), ...login, '-q', ...options]
       const done = await runTool(argv, {
         limitMs: DAY_MS,

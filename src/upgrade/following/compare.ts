@@ -6,11 +6,10 @@ import { parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { type Definition, type Differences, differencesOf, lookalikes, unmatched } from '../core/differences.ts'
-import { COMPARISON_SETTINGS, MAINTENANCE_DATABASE, queryColumn, type Server, versionOf } from '../server.ts'
+import { COMPARISON_SETTINGS, MAINTENANCE_DATABASE, queryColumn, type Server, USER_DATABASES_SQL, versionOf } from '../server.ts'
 import { clusterDefinitions, databaseDefinitions, digest, SEMANTIC_SETTINGS, USER_SCHEMA } from './definitions.ts'
 import { UPGRADE_ROLE } from './side.ts'
 
-const DATABASES = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate'
 const TEMPLATES = `SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datistemplate AND datname <> 'template0'`
 
 /** The parameters in which the old and the new cluster have to agree. @throws {ServerRefused} */
@@ -55,7 +54,7 @@ export async function compareSides(
     return differencesOf(database, lines(onlyOnPublisher), lines(onlyOnSubscriber))
   }
   const found = [await compare(null, (version) => clusterDefinitions(agents, version))]
-  const addedDatabases = (await queryColumn(publisher, DATABASES)).filter(
+  const addedDatabases = (await queryColumn(publisher, USER_DATABASES_SQL)).filter(
     (name) => !databases.includes(name),
   )
   for (const name of addedDatabases)

@@ -8,7 +8,7 @@ import { blocker, type Finding } from '../../../upgrade/core/finding.ts'
 import { planInPlace } from '../../../upgrade/core/in-place/plan.ts'
 import { inPlaceRecordOf, isInPlaceUpgradeOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
 import { parseUpgradePointer } from '../../../upgrade/core/record.ts'
-import { MAINTENANCE_DATABASE, ServerRefused } from '../../../upgrade/server.ts'
+import { queryColumn, USER_DATABASES_SQL, ServerRefused } from '../../../upgrade/server.ts'
 import { readGroup } from '../../dcs/reading.ts'
 import type { Group } from '../../dcs/snapshot.ts'
 import { CtlError } from '../../errors.ts'
@@ -125,13 +125,12 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
 async function analyze(session: Session, { scope, group, record }: InPlaceState): Promise<void> {
   const server = leaderServer(session, scope, group)
   try {
-    const sql = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate'
-    const databases = await server.rows(MAINTENANCE_DATABASE, sql)
+    const databases = await queryColumn(server, USER_DATABASES_SQL)
     for (const target of record.new.major < 18 ? ['1', 'DEFAULT'] : ['DEFAULT'])
-      for (const [database] of databases)
+      for (const database of databases)
         await server
-          .rows(String(database), `SET default_statistics_target = ${target}`)
-          .then(() => server.rows(String(database), 'ANALYZE'))
+          .rows(database, `SET default_statistics_target = ${target}`)
+          .then(() => server.rows(database, 'ANALYZE'))
           .catch((error: unknown) => {
             if (!(error instanceof ServerRefused) || error.sqlState === null) throw error
             session.log.warning(`${database} lacks statistics: ${error.message}. ANALYZE VERBOSE there names the table`)

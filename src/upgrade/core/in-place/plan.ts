@@ -41,9 +41,16 @@ export function planInPlace(view: ClusterView, settings: ClusterSettings, keep: 
   return { kind: 'planned', leader, kept, copied: replicas.map(({ name }) => name).filter((name) => name !== kept) }
 }
 
-function obstacleOf({ members, config }: ClusterView, settings: ClusterSettings): string | null {
+/** Either kind of upgrade needs Matriarch on every member. */
+export function foreignAgentsRefusal(members: ClusterView['members']): string | null {
   const others = members.filter(({ data }) => agentKind(data) !== 'matriarch').map(({ name }) => name)
-  if (others.length > 0) return `These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`
+  if (others.length === 0) return null
+  return `These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`
+}
+
+function obstacleOf({ members, config }: ClusterView, settings: ClusterSettings): string | null {
+  const foreign = foreignAgentsRefusal(members)
+  if (foreign !== null) return foreign
   if (settings.paused) return 'The cluster is paused: matriarchctl resume'
   if (settings.standbyCluster)
     return 'This is a standby cluster: upgrade its source, then run matriarchctl demote-cluster --rejoin here'
