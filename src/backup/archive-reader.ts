@@ -49,7 +49,12 @@ export class ArchiveReader {
     const listing = new ArchiveListing(segmentBytes)
     const outcome = await tool.archive.list(repository, (file) => listing.add(file), signal)
     if (outcome.kind === 'failed') return `the WAL archive cannot be listed: ${outcome.reason}`
-    const listingKey = JSON.stringify([repository.database, repository.backups[0]?.timeline, live, listing.historyFiles])
+    const listingKey = JSON.stringify([
+      repository.database,
+      repository.backups[0]?.timeline,
+      live,
+      listing.historyFiles,
+    ])
     if (this.#histories?.listingKey !== listingKey) {
       const texts = await tool.histories(repository, live, signal)
       if (typeof texts === 'string') return `the timelines of the archive cannot be read: ${texts}`

@@ -8,7 +8,15 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
 import type { Timeline } from '../cluster/wal/timeline.ts'
-import { type CopyServer, makeFolder, queryCopy, removeTree, stopCopy, tablespacesOf, whyNotEnoughSpace } from '../pg-tools/copy.ts'
+import {
+  type CopyServer,
+  makeFolder,
+  queryCopy,
+  removeTree,
+  stopCopy,
+  tablespacesOf,
+  whyNotEnoughSpace,
+} from '../pg-tools/copy.ts'
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
 import { killPrefetch } from '../pg-tools/prefetch.ts'
 import type { Clock } from '../ports/clock.ts'

@@ -23,7 +23,9 @@ export async function restoreTargetObstacle(dataDir: string): Promise<string | n
   if (typeof names === 'string' || names === null) return names
   if (names.length > 0)
     return `${dataDir} is not empty. If it holds the cluster's data, or an earlier run has restored it, start the agent. Otherwise move it away`
-  return (await isMountPoint(dataDir)) ? `${dataDir} is a mount point: set postgresql.data_dir to a directory in it` : null
+  return (await isMountPoint(dataDir))
+    ? `${dataDir} is a mount point: set postgresql.data_dir to a directory in it`
+    : null
 }
 
 /** The leftovers of an interrupted run can be deleted, because they came from the repository and no client has written to them. */

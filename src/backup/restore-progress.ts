@@ -1,9 +1,10 @@
 /* A restore and its WAL replay can take hours. These wrappers run them, and measure their progress meanwhile. */
-import { SEGMENT_NAME } from '../cluster/wal/wal-segment.ts'
+
 import { createReadStream } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
+import { SEGMENT_NAME } from '../cluster/wal/wal-segment.ts'
 import { type CopyServer, tablespacesOf } from '../pg-tools/copy.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
 import { startIsolated } from '../pg-tools/isolation.ts'

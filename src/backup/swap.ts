@@ -2,7 +2,7 @@
  * The file operations of `matriarchctl restore`. The backup is recovered beside the data directory, and two renames then exchange the directories.
  * The replaced data are kept, and an exchange that was interrupted can be completed or undone.
  */
-import { prepareRestoredWal } from './restored-wal.ts'
+
 import { existsSync } from 'node:fs'
 import { copyFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -10,6 +10,7 @@ import { syncDirectory } from '../files/sync.ts'
 import { removeTree, signalCopy, tablespacesOf } from '../pg-tools/copy.ts'
 import { COPY_MARK } from '../pg-tools/copy-mark.ts'
 import { type Clock, pollUntil } from '../ports/clock.ts'
+import { prepareRestoredWal } from './restored-wal.ts'
 
 /** The directory that keeps the data which a restore has replaced, so that the restore can be undone. */
 export function beforeRestoreDir(dataDir: string): string {
@@ -33,7 +34,9 @@ export async function swapObstacle(dataDir: string): Promise<string | null> {
     return `${restoredDir} is left from a restore that was interrupted. End what still works in it and delete it: pkill -f ${restoredDir}; rm -r ${restoredDir}*`
   if (existsSync(tablespacesOf(restoredDir)))
     return `the tablespaces of the cluster may be in ${tablespacesOf(restoredDir)} since an earlier restore. Do not delete it: restore by hand, as docs/backups.md says`
-  return (await isMountPoint(dataDir)) ? `${dataDir} is a disk of its own and cannot be renamed: restore by hand, as docs/backups.md says` : null
+  return (await isMountPoint(dataDir))
+    ? `${dataDir} is a disk of its own and cannot be renamed: restore by hand, as docs/backups.md says`
+    : null
 }
 
 export async function isMountPoint(path: string): Promise<boolean> {

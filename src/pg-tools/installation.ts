@@ -17,9 +17,7 @@ export async function releaseIn(binDir: string, signal: AbortSignal): Promise<st
 }
 
 /** @returns the libraries that this installation certainly lacks. A name with a path or quotes is left for the server to judge */
-export function missingLibraries(binDir: string,
-  names: readonly string[],
-): readonly string[] {
+export function missingLibraries(binDir: string, names: readonly string[]): readonly string[] {
   const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))
   // Every installation has plpgsql. If it is not in this folder, the libraries are elsewhere.
   return isInstalled('plpgsql') ? names.filter((name) => /^[\w-]+$/.test(name) && !isInstalled(name)) : []

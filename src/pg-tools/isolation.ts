@@ -2,12 +2,13 @@
  * A restored backup has the configuration of the live cluster. Started unchanged, its server could take the changes of the cluster's subscriptions,
  * run its scheduled jobs or write into its tablespaces. This starts such a copy without those effects.
  */
-import { missingLibraries } from './installation.ts'
+
 import { readdir, readFile, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { appendFile } from '../files/write.ts'
 import type { Clock } from '../ports/clock.ts'
 import { type CopyServer, copySettings, signalCopy, startCopy } from './copy.ts'
+import { missingLibraries } from './installation.ts'
 import { endPrefetch, killPrefetch } from './prefetch.ts'
 import { printSettings } from './recovery-settings.ts'
 import { runTool } from './tool.ts'

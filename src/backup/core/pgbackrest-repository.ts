@@ -3,8 +3,8 @@ import * as v from 'valibot'
 import { parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { Lsn } from '../../cluster/wal/lsn.ts'
-import { timelineOfFile } from './wal-archive.ts'
 import { BACKUPS_MAX, type Backup, backupStart, parseTest, type Repository } from './repository.ts'
+import { timelineOfFile } from './wal-archive.ts'
 
 /** The key of the annotation that holds the result of a restore test. An annotation stays with its backup. */
 export const TEST_ANNOTATION = 'matriarch-test'
@@ -23,7 +23,10 @@ type Stanza = s.Output<typeof Stanza>
 type Database = Stanza['db'][number]
 export const Stanza = s.lazy(() => {
   const repoKey = s.named('repo-key', s.or(s.number, 1))
-  const status = v.optional(s.object({ code: s.number, message: s.or(s.line(200), '') }), { code: STATUS.ok })
+  const status = v.optional(s.object({ code: s.number, message: s.or(s.line(200), '') }), {
+    code: STATUS.ok,
+    message: '',
+  })
   const segment = s.or(s.text, '')
   const backup = s.object({
     label: s.text,
@@ -145,7 +148,11 @@ function backupsOf(stanza: Stanza, databases: readonly Database[]): readonly Bac
 }
 
 /** @param isOneOfSeveral sets `onlyRepository` on the backups, because another repository may use the same database number for another database */
-function earlierDatabases(stanza: Stanza, { key, otherDatabases }: Repo, isOneOfSeveral: boolean): readonly Repository[] {
+function earlierDatabases(
+  stanza: Stanza,
+  { key, otherDatabases }: Repo,
+  isOneOfSeveral: boolean,
+): readonly Repository[] {
   return otherDatabases.flatMap((database) => {
     const backups = backupsOf(stanza, [database]).map((one) => (isOneOfSeveral ? { ...one, onlyRepository: key } : one))
     if (backups.length === 0) return []

@@ -7,8 +7,8 @@ import { parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { epochMs, parseTimestamp } from '../../cluster/text/timestamp.ts'
 import { Lsn } from '../../cluster/wal/lsn.ts'
-import { timelineOfFile } from './wal-archive.ts'
 import { BACKUPS_MAX, type Backup, backupStart, parseTest, type Repository } from './repository.ts'
+import { timelineOfFile } from './wal-archive.ts'
 
 /** A name is `base_` and the first WAL file. A delta backup adds `_D_` and the first WAL file of its base. */
 const NAME = /^base_[0-9A-F]{24}\w{0,60}$/

@@ -2,10 +2,11 @@
  * Lists the WAL archive and fetches single segments with pgBackRest or WAL-G, so that the agent can find gaps in the archive and compute the recovery
  * window.
  */
-import { type ArchiveFiles, DONE, NOT_UNDERSTOOD, PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS } from './port.ts'
+
 import { join } from 'node:path'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
 import type { ArchivedFile } from '../core/wal-archive.ts'
+import { type ArchiveFiles, DONE, NOT_UNDERSTOOD, PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS } from './port.ts'
 
 type OnFile = (file: ArchivedFile) => void
 

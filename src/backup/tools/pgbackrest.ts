@@ -1,4 +1,3 @@
-import { tablespacesOf } from '../../pg-tools/copy.ts'
 import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
@@ -7,6 +6,7 @@ import { inOneLine } from '../../cluster/text/values.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import { historyFileName, type Timeline, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
 import { PUSH_NOW } from '../../pg-tools/archive-trial.ts'
+import { tablespacesOf } from '../../pg-tools/copy.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { prefetchOptions } from '../../pg-tools/prefetch.ts'
 import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
@@ -129,7 +129,12 @@ export function pgBackRest(
         env: await loginEnvironment(source),
       }),
     async backup(type, source, signal, onAmount = () => {}) {
-      const words = [...repoOption(scheduledRepo), `--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
+      const words = [
+        ...repoOption(scheduledRepo),
+        `--type=${type === 'full' ? 'full' : 'incr'}`,
+        '--start-fast',
+        'backup',
+      ]
       const read = backupLogReader(onAmount)
       const levels = ['--log-level-console=detail', '--log-level-stderr=warn']
       const outcome = await run([...levels, ...serverOptions(source), ...words], {
@@ -148,7 +153,10 @@ export function pgBackRest(
       return needsRepositoryHost ? { kind: 'elsewhere' } : outcome
     },
     fetch: (backup, into, signal) =>
-      run([...PGBACKREST_QUIET, `--pg1-path=${into}`, ...setOptions(backup), 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),
+      run([...PGBACKREST_QUIET, `--pg1-path=${into}`, ...setOptions(backup), 'restore'], {
+        limitMs: TRANSFER_LIMIT_MS,
+        signal,
+      }),
     async restore({ into, backup, until, timeline, databases = [], liveDir, isTest }, signal) {
       const selection = await selectDatabases(databases, () =>
         query([...setOptions(backup), '--output=json', 'info'], signal),

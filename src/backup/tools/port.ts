@@ -1,7 +1,7 @@
-import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import type { Amount } from '../../cluster/reports/work-progress.ts'
 import type { BackupToolName, Retention } from '../../cluster/settings/backup-plan.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
+import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import type { ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Backup, BackupType, Repository } from '../core/repository.ts'
 import type { RecoveryPoint } from '../core/restorable.ts'

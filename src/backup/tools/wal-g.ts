@@ -24,6 +24,7 @@ import {
 } from '../core/wal-g-repository.ts'
 import { walGFiles } from './archive-files.ts'
 import {
+  type ArchiveFiles,
   type BackupSource,
   type BackupTool,
   DONE,
@@ -36,7 +37,6 @@ import {
   type RestoreRequest,
   TRANSFER_LIMIT_MS,
   type WhichBackup,
-  type ArchiveFiles,
   type WriterFiles,
 } from './port.ts'
 import { walGWriters } from './writer-files.ts'
@@ -120,9 +120,7 @@ export class WalG implements BackupTool {
     const read = await this.list(signal)
     if (read.kind === 'unknown') return { kind: 'failed', reason: read.reason }
     const oldest = oldestToKeep(read.repository, retention, nowMs)
-    return oldest
-      ? this.#transfer(['delete', 'before', oldest.label, '--confirm'], { signal })
-      : DONE
+    return oldest ? this.#transfer(['delete', 'before', oldest.label, '--confirm'], { signal }) : DONE
   }
 
   async fetch({ label }: WhichBackup, into: string, signal: AbortSignal, isTest = false): Promise<ToolOutcome> {

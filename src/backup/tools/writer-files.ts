@@ -1,10 +1,11 @@
 // Stores the list of a repository's writers (`WriterFiles`) with either tool.
-import { PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS, type WriterFiles } from './port.ts'
+
 import { join } from 'node:path'
 import { writeFile } from '../../files/write.ts'
 import { PUSH_NOW } from '../../pg-tools/archive-trial.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
 import { runTool } from '../../pg-tools/tool.ts'
+import { PGBACKREST_QUIET, REPOSITORY_QUERY_LIMIT_MS, type WriterFiles } from './port.ts'
 
 const FILE_PREFIX = 'matriarch-writer-'
 const IDS = new RegExp(`(?<=${FILE_PREFIX})[-0-9a-f]{36}`, 'g')
@@ -34,7 +35,10 @@ export function pgBackRestWriters(command: readonly string[], stanza: string): W
   return writerFiles(['sh', '-c', LIST_VERSIONS, `archive/${stanza}`, ...argv], (id, signal) =>
     withSocketFolder(async (folder) => {
       await writeFile(join(folder, FILE_PREFIX + id), `${id}\n`)
-      return runTool([...argv, ...PUSH_NOW, join(folder, FILE_PREFIX + id)], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
+      return runTool([...argv, ...PUSH_NOW, join(folder, FILE_PREFIX + id)], {
+        limitMs: REPOSITORY_QUERY_LIMIT_MS,
+        signal,
+      })
     }),
   )
 }

@@ -1,16 +1,17 @@
 // `matriarchctl` on an application's host has only the router's configuration file, and no access to the DCS. There the
 // members' `GET /cluster` and `GET /config` stand in for the DCS. Patroni's members answer them too.
-import { documentOf } from '../members/calls.ts'
-import * as s from '../../cluster/text/schema.ts'
+
 import { parseMember } from '../../cluster/keys/member.ts'
 import { version } from '../../cluster/keys/stored.ts'
 import { NO_SYNC } from '../../cluster/keys/sync-state.ts'
 import { type ClusterView, EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import { type Json, type JsonObject, printJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { aborted, type Budget, inTime } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
 import { CtlError } from '../errors.ts'
+import { documentOf } from '../members/calls.ts'
 import type { Session, Stores } from '../session.ts'
 import type { Site } from './router-file.ts'
 

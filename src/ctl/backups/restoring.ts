@@ -256,10 +256,7 @@ export function sourceText(plan: RestorePlan): string {
 /** Finds the binaries of the backup's major version, because no other version can start the restored data. */
 export async function binDirFor(major: string, given: string | null, { config, signal }: Session): Promise<string> {
   const configured = config.member?.binDir ?? null
-  const folders =
-    given === null
-      ? [...(configured === null ? [] : [configured]), ...packageBinDirs(major)]
-      : [given]
+  const folders = given === null ? [...(configured === null ? [] : [configured]), ...packageBinDirs(major)] : [given]
   for (const folder of folders) {
     const release = await releaseIn(folder, signal)
     if (release !== null && (release === major || Number.parseInt(release, 10) === Number(major))) return folder

@@ -1,6 +1,5 @@
 // Requests backups and restore tests from the members, and waits for them.
 
-import { BackupReport, type ListedBackup } from './report.ts'
 import { isLocked, lockOwner } from '../../cluster/keys/view.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
@@ -14,6 +13,7 @@ import { leaderFirst } from '../members/roles.ts'
 import { sleep } from '../poll.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress.ts'
+import { BackupReport, type ListedBackup } from './report.ts'
 
 const POLL_MS = 1000
 const SILENCE_LIMIT_MS = 300_000
@@ -69,8 +69,7 @@ export async function awaitBackup(session: Session, target: Target): Promise<voi
           `${member} cannot report the result: its agent was restarted, or is too old for --wait. See matriarchctl backups`,
         )
       if (requested.state === 'done') return
-      if (requested.state === 'failed')
-        throw new CtlError(`Failed on ${member}: ${requested.reason}`)
+      if (requested.state === 'failed') throw new CtlError(`Failed on ${member}: ${requested.reason}`)
       if (running?.progress) display.showProgress(running.progress)
       else display.show([`${member}: waiting for the repository`])
     }
@@ -112,7 +111,12 @@ function isUsable({ hasErrors, test }: ListedBackup): boolean {
 }
 
 /** Polls a member's list of backups until `find` matches one, and requests `work` if the member stays idle. With `nothing` it only waits. */
-async function awaitListed(session: Session, cluster: string, work: Work | 'nothing', find: Find): Promise<ListedBackup> {
+async function awaitListed(
+  session: Session,
+  cluster: string,
+  work: Work | 'nothing',
+  find: Find,
+): Promise<ListedBackup> {
   const { clock } = session
   const display = new ProgressDisplay(session)
   let activeAt = clock.now()

@@ -1,12 +1,12 @@
-import { BackupReport, type ListedBackup } from '../backups/report.ts'
 import { progressText } from '../../cluster/reports/work-progress.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { windowLines } from '../../cluster/wal/recovery-window.ts'
-import { ago, sizeCell, shownMoment } from '../../terminal/backup-text.ts'
+import { ago, shownMoment, sizeCell } from '../../terminal/backup-text.ts'
 import { prettyTable, rightAligned } from '../../terminal/pretty.ts'
 import { readStorage, STORAGE_OPTIONS } from '../backups/options.ts'
+import { BackupReport, type ListedBackup } from '../backups/report.ts'
 import { setUpBackups } from '../backups/setup.ts'
 import { awaitBackup, backupDocument, memberFor, requestWork } from '../backups/work.ts'
 import { choice, defineCommand, flag, optional, text, withDefault } from '../cli/command.ts'
@@ -57,7 +57,9 @@ export default defineCommand({
     if (make !== null || test) return makeOrTest(session, group, make ?? 'test', wait)
     const report = await readReport(session, group)
     session.terminal.write(
-      format === 'json' ? `${JSON.stringify(report, null, 2)}\n` : reportText(s.readFields(BackupReport, report), session.clock.wallMs(), cluster),
+      format === 'json'
+        ? `${JSON.stringify(report, null, 2)}\n`
+        : reportText(s.readFields(BackupReport, report), session.clock.wallMs(), cluster),
     )
   },
 })

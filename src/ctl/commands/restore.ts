@@ -4,11 +4,17 @@
  * continue after an interruption.
  */
 
-import { carryHistory } from '../../backup/restored-wal.ts'
-import { isRunning, readRestoreMarker, removeRestoreMarker, restoreMarkerFile, writeRestoreMarker } from '../../backup/restore-marker.ts'
 import { rm } from 'node:fs/promises'
 import { copyPlaceObstacle, removeCopy } from '../../backup/make-copy.ts'
 import { removeUnfinished } from '../../backup/rebuild-member.ts'
+import {
+  isRunning,
+  readRestoreMarker,
+  removeRestoreMarker,
+  restoreMarkerFile,
+  writeRestoreMarker,
+} from '../../backup/restore-marker.ts'
+import { carryHistory } from '../../backup/restored-wal.ts'
 import {
   beforeRestoreDir,
   completeSwap,
@@ -42,8 +48,8 @@ import { readGroup, readOwnGroup } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError, SetupError, UsageError } from '../errors.ts'
 import { setPause } from '../failover/pause.ts'
-import { statusOf } from '../members/live-status.ts'
 import { callMember, hasStatus, reportFailure } from '../members/calls.ts'
+import { statusOf } from '../members/live-status.ts'
 import { poll } from '../poll.ts'
 import {
   applyStrictModeChoice,

@@ -3,11 +3,11 @@
  * built-in Raft also a voter, and adds their reports to the error.
  */
 
-import { type LiveStatus, readLiveStatus } from '../members/live-status.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { JournalPage } from '../../ports/journal-records.ts'
 import { SetupError } from '../errors.ts'
 import { callAt, documentOf, ownAgents } from '../members/calls.ts'
+import { type LiveStatus, readLiveStatus } from '../members/live-status.ts'
 import { withLimit } from '../poll.ts'
 import type { Session } from '../session.ts'
 

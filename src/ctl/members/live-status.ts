@@ -26,7 +26,9 @@ export async function statusOf(session: Session, target: Target): Promise<LiveSt
 
 /** Whether the server runs and, if it is a replica, receives WAL or is not meant to. */
 export function isInService(status: LiveStatus): boolean {
-  return status.state === 'running' && (isLeading(status) || status.replication_state !== undefined || status.needsNoStream)
+  return (
+    status.state === 'running' && (isLeading(status) || status.replication_state !== undefined || status.needsNoStream)
+  )
 }
 
 export function isLeading({ role }: LiveStatus): boolean {

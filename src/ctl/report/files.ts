@@ -1,12 +1,11 @@
 // Builds the files of the support bundle of `matriarchctl report`. The redaction first learns the secrets from the configuration, and then masks them
 // in every text. `gaps` lists what the bundle lacks, for its reader.
 
-import { StatusDocument } from '../../cluster/reports/member-status.ts'
-import * as s from '../../cluster/text/schema.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
+import { StatusDocument } from '../../cluster/reports/member-status.ts'
 import { isObject, type Json, type JsonObject, parseJson, sectionOf } from '../../cluster/text/json.ts'
 import { printServerVersion } from '../../cluster/text/quantities.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { KEYS } from '../../config/keys/all.ts'
 import { type Bundle, pathPart } from '../../report/bundle.ts'
 import { Redaction } from '../../report/redaction.ts'

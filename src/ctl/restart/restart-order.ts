@@ -1,6 +1,6 @@
-import { type PendingChange, pendingChanges } from '../members/pending-changes.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import type { Target } from '../dcs/snapshot.ts'
+import { type PendingChange, pendingChanges } from '../members/pending-changes.ts'
 
 /** PostgreSQL stops a standby's replay if one of these settings is lower than on its primary. */
 export const NOT_BELOW_LEADER = [

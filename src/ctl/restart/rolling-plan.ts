@@ -1,11 +1,11 @@
 /** Chooses the next step of `restart --rolling`, which restarts the replicas one by one and then moves the leader away by a switchover. */
 
-import { pendingChanges } from '../members/pending-changes.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { printServerVersion } from '../../cluster/text/quantities.ts'
 import { type Group, promotionCandidates, type Target } from '../dcs/snapshot.ts'
 import { isInService, isLeading, type LiveStatus } from '../members/live-status.ts'
+import { pendingChanges } from '../members/pending-changes.ts'
 import { nameList } from '../members/selection.ts'
 import { loweredLimits } from './restart-order.ts'
 

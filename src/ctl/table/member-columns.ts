@@ -1,9 +1,9 @@
-import { type PendingChange, pendingChanges } from '../members/pending-changes.ts'
 import type { MemberRow, WalPosition } from '../../cluster/reports/member-rows.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, roundHalfEven, textForm } from '../../cluster/text/values.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import type { Snapshot } from '../dcs/snapshot.ts'
+import { type PendingChange, pendingChanges } from '../members/pending-changes.ts'
 
 /** A value of the member table before layout. An empty string is a blank cell. */
 export type Cell = string | number | JsonObject

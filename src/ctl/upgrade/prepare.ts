@@ -4,11 +4,11 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { foreignAgentsRefusal } from '../../upgrade/core/in-place/plan.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { capacityOf } from '../../upgrade/check/inspect.ts'
 import { subscriberLimitFindings } from '../../upgrade/core/capacity.ts'
+import { foreignAgentsRefusal } from '../../upgrade/core/in-place/plan.ts'
 import { inPlaceRecordOf, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
 import { newScope } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer, type UpgradeRecord } from '../../upgrade/core/record.ts'

@@ -72,10 +72,17 @@ export async function verify(session: Session, scope: string, limitMs: number): 
  * Prints the differences between both schemas, and returns whether there is nothing to report. The result is not saved, because each cutover compares
  * the definitions again.
  */
-async function verifyDefinitions(session: Session, record: UpgradeRecord, [publisher, subscriber]: Sides): Promise<boolean> {
+async function verifyDefinitions(
+  session: Session,
+  record: UpgradeRecord,
+  [publisher, subscriber]: Sides,
+): Promise<boolean> {
   session.terminal.write(`Comparing ${subscriber.scope} with ${publisher.scope}, which has the clients\n`)
   const databases = Object.keys(record.slots)
-  const differences = await compareSides(publisher.server, subscriber.server, { databases, agents: agentRoles(session) })
+  const differences = await compareSides(publisher.server, subscriber.server, {
+    databases,
+    agents: agentRoles(session),
+  })
   const lines = differenceLines(differences, publisher.scope, subscriber.scope)
   for (const text of await searchPathTexts(publisher, databases)) lines.push(`  ${text}`)
   for (const line of lines) session.terminal.write(`${line}\n`)

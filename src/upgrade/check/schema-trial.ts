@@ -1,7 +1,6 @@
 // The part of the check before a major upgrade that restores the cluster's schema into a temporary server of the new version. It finds incompatible
 // objects while the cluster still runs, rather than in the middle of pg_upgrade.
 
-import { type Login, loginArguments, loginEnvironment, quotedConninfo } from '../login.ts'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { sessionOptions } from '../../cluster/connections/session-settings.ts'
@@ -12,6 +11,7 @@ import { printSettings } from '../../pg-tools/recovery-settings.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { type PrivateServer, withPrivateServer } from '../copy/private-server.ts'
 import type { SchemaTrial, TrialError } from '../core/facts.ts'
+import { type Login, loginArguments, loginEnvironment, quotedConninfo } from '../login.ts'
 import { ICU_VERSION, OWN_PREFIX } from './inspect.ts'
 import { forTemporaryServer, type Settings } from './server-settings.ts'
 import type { Installation } from './target.ts'
@@ -147,7 +147,10 @@ class TrialServer {
     const options = { limitMs: STEP_LIMIT_MS, signal: this.#signal }
     const file = join(socketDir, 'definitions.sql')
     const dump = [join(binDir, program), ...loginArguments(this.#source), ...args, '-f', file]
-    const dumped = await runTool(dump, { ...options, env: { ...loginEnvironment(this.#source), PGOPTIONS: DUMP_SESSION } })
+    const dumped = await runTool(dump, {
+      ...options,
+      env: { ...loginEnvironment(this.#source), PGOPTIONS: DUMP_SESSION },
+    })
     if (dumped.kind === 'failed') return dumped
     const psql = [join(binDir, 'psql'), '-Xq', '-o', '/dev/null', ...this.#login, '-d', into, '-f', file]
     // psql goes on after an error and prints it on stderr. That is redirected, because only stdout is kept.

@@ -1,9 +1,10 @@
 // The trial restore of the schema, pg_upgrade and the copy for a logical upgrade run temporary servers on the data of the cluster. These servers
 // need the cluster's libraries and limits, and must not run its background jobs.
-import { missingLibraries } from '../../pg-tools/installation.ts'
+
 import { join } from 'node:path'
 import { parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
+import { missingLibraries } from '../../pg-tools/installation.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import { MAX_ORIGINS_PARAMETER } from '../core/capacity.ts'
 import { ALLOW_DDL_SETTING } from '../following/guard.ts'
@@ -57,7 +58,9 @@ export async function missingPreloadLibraries(server: Server, target: Installati
   )
   const { dynamic_library_path: path, ...preloaded } = lists
   // With another `dynamic_library_path` the libraries may be anywhere, so none is reported.
-  return path === '$libdir' ? missingLibraries(target.binDir, [...new Set(Object.values(preloaded).flatMap(namesIn))]) : []
+  return path === '$libdir'
+    ? missingLibraries(target.binDir, [...new Set(Object.values(preloaded).flatMap(namesIn))])
+    : []
 }
 
 /**

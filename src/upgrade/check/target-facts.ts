@@ -1,6 +1,6 @@
 import type { TargetFacts } from '../core/facts.ts'
-import { queryColumn, type Server } from '../server.ts'
 import type { Login } from '../login.ts'
+import { queryColumn, type Server } from '../server.ts'
 import { trySchema } from './schema-trial.ts'
 import { librarySettings, missingPreloadLibraries } from './server-settings.ts'
 import { availableExtensions, collationVersion, type Installation } from './target.ts'

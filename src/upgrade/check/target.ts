@@ -1,9 +1,10 @@
 /*
  * Finds the new major version of an upgrade on this host, and what it brings: extensions, libraries and the C library's collations.
  */
-import { packageBinDirs, releaseIn } from '../../pg-tools/installation.ts'
+
 import { readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { packageBinDirs, releaseIn } from '../../pg-tools/installation.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 
 /** A major version of PostgreSQL on this host. */

@@ -57,7 +57,13 @@ export const InitdbFacts = s.lazy(() => {
     hasChecksums: s.flag,
     segmentMegabytes: text,
     encoding: text,
-    template0: s.object({ datcollate: text, datctype: text, datlocprovider: text, datlocale: locale, daticulocale: locale }),
+    template0: s.object({
+      datcollate: text,
+      datctype: text,
+      datlocprovider: text,
+      datlocale: locale,
+      daticulocale: locale,
+    }),
   })
 })
 
@@ -158,7 +164,10 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   return `pg_upgrade: ${objects === null ? ((await firstError(logs)) ?? upgraded.reason) : `${upgraded.reason} ${objects}`}`
 }
 
-function initdbOptions({ hasChecksums, segmentMegabytes, encoding, template0 }: InitdbFacts, { major }: Installation): readonly string[] {
+function initdbOptions(
+  { hasChecksums, segmentMegabytes, encoding, template0 }: InitdbFacts,
+  { major }: Installation,
+): readonly string[] {
   const { datcollate, datctype, datlocprovider, datlocale, daticulocale } = template0
   const provider = datlocprovider === 'i' ? 'icu' : datlocprovider === 'b' ? 'builtin' : 'libc'
   // PostgreSQL 17 renamed the column `daticulocale` to `datlocale`.

@@ -3,7 +3,7 @@ import { configuredLocks, MAX_LOCKS, needsMoreLocks } from '../../cluster/settin
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 import type { Capacity, SourceFacts, TargetFacts } from './facts.ts'
-import { blocker, warning, count, type Finding } from './finding.ts'
+import { blocker, count, type Finding, warning } from './finding.ts'
 
 // Each database needs a slot and a WAL sender on the publisher, and a worker and a replication origin on the subscriber.
 

@@ -3,7 +3,7 @@
  */
 import { capacityFindings, inPlaceLockFindings, inPlaceOriginFindings } from './capacity.ts'
 import type { DatabaseFacts, InPlaceFacts, SourceFacts, TargetFacts, TrialError } from './facts.ts'
-import { blocker, warning, count, type Finding, nameListText } from './finding.ts'
+import { blocker, count, type Finding, nameListText, warning } from './finding.ts'
 import { lostSlotFindings, migratedSlotFindings, SLOTS_CARRIED_FROM } from './slots.ts'
 
 const OLD_TRANSACTION_S = 300

@@ -2,7 +2,7 @@
  * The findings of `upgrade check` about the logical slots of other consumers, such as Debezium.
  */
 import type { SlotFacts, SourceFacts } from './facts.ts'
-import { blocker, warning, type Finding, nameListText } from './finding.ts'
+import { blocker, type Finding, nameListText, warning } from './finding.ts'
 
 /** pg_upgrade migrates the logical slots of a cluster of this version or later. It refuses any slot that has unread changes. */
 export const SLOTS_CARRIED_FROM = 170_000

@@ -6,7 +6,14 @@ import { parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { type Definition, type Differences, differencesOf, lookalikes, unmatched } from '../core/differences.ts'
-import { COMPARISON_SETTINGS, MAINTENANCE_DATABASE, queryColumn, type Server, USER_DATABASES_SQL, versionOf } from '../server.ts'
+import {
+  COMPARISON_SETTINGS,
+  MAINTENANCE_DATABASE,
+  queryColumn,
+  type Server,
+  USER_DATABASES_SQL,
+  versionOf,
+} from '../server.ts'
 import { clusterDefinitions, databaseDefinitions, digest, SEMANTIC_SETTINGS, USER_SCHEMA } from './definitions.ts'
 import { UPGRADE_ROLE } from './side.ts'
 
@@ -47,21 +54,24 @@ export async function compareSides(
     // are compared as it prints them.
     const pairs = lookalikes(onlyOnPublisher, onlyOnSubscriber)
     const probes = pairs.map(([first, second]) => [first.probe ?? '', second.probe ?? ''] as const)
-    const verdicts = await areDefinitionsEqual(publisherVersion > subscriberVersion ? publisher : subscriber, where, probes)
+    const verdicts = await areDefinitionsEqual(
+      publisherVersion > subscriberVersion ? publisher : subscriber,
+      where,
+      probes,
+    )
     const equalDefinitions = new Set(pairs.filter((_, i) => verdicts[i]).flat())
     const lines = (all: readonly Definition[]): readonly string[] =>
       all.filter((own) => !equalDefinitions.has(own)).map(({ line }) => line)
     return differencesOf(database, lines(onlyOnPublisher), lines(onlyOnSubscriber))
   }
   const found = [await compare(null, (version) => clusterDefinitions(agents, version))]
-  const addedDatabases = (await queryColumn(publisher, USER_DATABASES_SQL)).filter(
-    (name) => !databases.includes(name),
-  )
+  const addedDatabases = (await queryColumn(publisher, USER_DATABASES_SQL)).filter((name) => !databases.includes(name))
   for (const name of addedDatabases)
     found.push(differencesOf(name, [`rows of database ${name}, which is newer than the upgrade`], []))
   for (const database of new Set([...databases, ...(await sharedTemplates(publisher, subscriber))]))
     found.push(await compare(database, () => databaseDefinitions(agents)))
-  for (const database of databases) found.push(differencesOf(database, [], await unreplicatedTables(subscriber, database)))
+  for (const database of databases)
+    found.push(differencesOf(database, [], await unreplicatedTables(subscriber, database)))
   return found.filter((one) => one !== null)
 }
 

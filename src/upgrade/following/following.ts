@@ -3,11 +3,12 @@
  * clients subscribes to the one that serves them, and a cutover or rollback reverses that direction. The upgrade's state is a record in
  * the DCS, whose `step` is a number that grows as the upgrade goes on.
  */
-import type { Slots } from '../core/record.ts'
-import { quotedConninfo } from '../login.ts'
+
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
+import type { Slots } from '../core/record.ts'
+import { quotedConninfo } from '../login.ts'
 import { MAINTENANCE_DATABASE, queryColumn, queryValue, type Server } from '../server.ts'
 import { CREATE_DDL_GUARD, DROP_DDL_GUARD } from './guard.ts'
 import { SIDE_COMMENT, SIDE_LOCK, stepGuardSql, UPGRADE_ROLE } from './side.ts'

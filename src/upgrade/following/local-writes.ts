@@ -1,5 +1,5 @@
-import type { Slots } from '../core/record.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
+import type { Slots } from '../core/record.ts'
 import { NO_TIMEOUTS_OR_SAMPLING, queryColumn, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
 import { closedPosition, SIDE_COMMENT, storedLsnSql, storeInSideComment, UPGRADE_ROLE } from './side.ts'
 

@@ -3,12 +3,12 @@
 // at all.
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { inspectSource } from '../check/inspect.ts'
-import type { Login } from '../login.ts'
 import { carriedSlots } from '../check/slots.ts'
 import { targetFacts } from '../check/target-facts.ts'
 import type { Finding } from '../core/finding.ts'
 import { findingsInPlace } from '../core/findings.ts'
 import { migratedSlotFindings } from '../core/slots.ts'
+import type { Login } from '../login.ts'
 import type { Server } from '../server.ts'
 import type { PreparedUpgrade } from './pg-upgrade.ts'
 

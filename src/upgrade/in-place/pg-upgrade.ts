@@ -58,7 +58,10 @@ export async function prepareNewCluster(
   { place, old, target, logDir }: Omit<PreparedUpgrade, 'superuser'>,
   signal: AbortSignal,
 ): Promise<PreparedUpgrade> {
-  const initdbFacts = s.read(InitdbFacts, parseJson((await queryValue(server, `SELECT (${INITDB_FACTS_SQL})::text`)) ?? ''))
+  const initdbFacts = s.read(
+    InitdbFacts,
+    parseJson((await queryValue(server, `SELECT (${INITDB_FACTS_SQL})::text`)) ?? ''),
+  )
   if (!initdbFacts) throw new Error('the server does not say how it was made')
   const problem = await runMatchingInitdb(initdbFacts, target, place.newData, signal)
   if (problem !== null) throw new Error(problem)

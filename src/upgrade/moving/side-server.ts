@@ -58,7 +58,8 @@ export function sideServer(server: Server): SideServer {
     state: () => sideState(server),
     set: (state) => setSide(server, state),
     hasNewLeader: () => hasNewLeader(server),
-    setFollowing: ({ step, slots }, isEnabled) => setSubscriptionsEnabled(server, Object.keys(slots), { step, isEnabled }),
+    setFollowing: ({ step, slots }, isEnabled) =>
+      setSubscriptionsEnabled(server, Object.keys(slots), { step, isEnabled }),
     followFrom: ({ step }, position) => advanceSubscriptionsTo(server, step, position),
     setHosts: ({ slots }, hosts) => setHosts(server, slots, hosts),
     skipOwnWal: ({ step, slots }) => skipOwnWal(server, slots, step),

@@ -2,9 +2,10 @@
  * `upgrade verify` proves that the subscriber of a logical upgrade has the same rows as the publisher, while clients go on
  * writing. Each server sums up the hashes of a table's rows in buckets, so no table is transferred.
  */
-import { count } from '../core/finding.ts'
+
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { addTo, areEqual, BUCKETS, type Bucket, type Checksum, extraHashes, rowCount } from '../core/checksums.ts'
+import { count } from '../core/finding.ts'
 import type { RelationVerdict } from '../core/verification.ts'
 import { USER_SCHEMA } from '../following/definitions.ts'
 import { COMPARISON_SETTINGS, queryValue, type Server, ServerRefused } from '../server.ts'

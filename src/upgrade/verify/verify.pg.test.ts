@@ -49,7 +49,10 @@ async function session(side: number): Promise<Server> {
 async function compare(name: string, limitMs = pair.limitMs): Promise<RelationVerdict> {
   const table = (await tablesOf(pair.publisher, DB)).find((one) => one.name === name)
   assert.ok(table)
-  return compareRows({ ...pair, limitMs }, table, { names: { publisher: 'old', subscriber: 'new' }, onProgress: () => {} })
+  return compareRows({ ...pair, limitMs }, table, {
+    names: { publisher: 'old', subscriber: 'new' },
+    onProgress: () => {},
+  })
 }
 
 before(async () => {
@@ -168,7 +171,8 @@ test('once a cluster has been closed to clients, only later writes are reported 
 }, async (t) => {
   const { publisher, subscriber } = pair
   await setSubscriptionsEnabled(subscriber, [DB], { step: 1, isEnabled: false })
-  while ((await publisher.rows(DB, 'SELECT FROM pg_replication_slots WHERE active')).length > 0) t.signal.throwIfAborted()
+  while ((await publisher.rows(DB, 'SELECT FROM pg_replication_slots WHERE active')).length > 0)
+    t.signal.throwIfAborted()
   await publisher.rows(DB, 'UPDATE public.hot SET n = 0')
   await setSide(publisher, { step: 2, isOpen: false })
   while ((await finalClientLsn(publisher, 2)) === null) t.signal.throwIfAborted()
