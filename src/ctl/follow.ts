@@ -101,7 +101,7 @@ export async function waitForMembers(session: Session, members: readonly Target[
 
 /** During a copy this gives text such as `creating replica, 1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`. */
 function describe({ clone, role, state, replication_state: replication }: LiveStatus, meter: ProgressMeter): string {
-  if (clone) meter.report('copy', { doneBytes: clone.done_bytes, totalBytes: clone.total_bytes || null })
+  if (clone) meter.report('copy', clone)
   else meter.end()
   const progress = meter.current
   return (progress ? [state, progressText(progress)] : [role, state, replication]).filter(Boolean).join(', ')

@@ -2,20 +2,27 @@
 import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
 import { StatusDocument } from '../../cluster/reports/member-status.ts'
 import { needsNoStream } from '../../cluster/reports/stream-need.ts'
+import { type Amount, parseAmount } from '../../cluster/reports/work-progress.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import type { Session } from '../session.ts'
 import { callMember, documentOf } from './calls.ts'
 
-export interface LiveStatus extends Omit<StatusDocument, 'problems'> {
+export interface LiveStatus extends Omit<StatusDocument, 'problems' | 'clone'> {
+  /** How far the base backup is that this member takes. */
+  readonly clone: Amount | null
   readonly problems: readonly MemberProblem[]
   readonly needsNoStream: boolean
 }
 
 export function readLiveStatus(document: JsonObject): LiveStatus {
-  const status = s.readFields(StatusDocument, document)
-  return { ...status, problems: parseProblems(status.problems), needsNoStream: needsNoStream(document) }
+  return {
+    ...s.readFields(StatusDocument, document),
+    clone: parseAmount(document['clone']),
+    problems: parseProblems(document['problems']),
+    needsNoStream: needsNoStream(document),
+  }
 }
 
 /** Returns `null` if the member gives no status. */

@@ -101,8 +101,8 @@ const PAIRS_AT_ONCE = 25
 
 /**
  * Two major versions print the same view, rule or function differently, and so does one version after a dump and a restore.
- * So this lets one server create both objects of each pair, and compares the definitions as that server prints them. The temporary objects are rolled back,
- * and no query or function body in them is run.
+ * So this lets one server create both objects of each pair, and compares the definitions as that server prints them.
+ * The temporary objects are rolled back, and no query or function body in them is run.
  * @param pairs statements that create a temporary view, rule or function; a view or a rule must belong to the relation `pg_temp.probe`
  * @returns for each pair whether both define the same. It is also false if the server refuses one
  * @throws {ServerRefused}
