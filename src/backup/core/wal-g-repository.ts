@@ -47,7 +47,7 @@ export interface WalGRepository extends Repository {
  */
 export function parseWalGRepository(text: string, tests: TestResults): WalGRepository | null {
   // The system identifier is put in quotes first, because it has more digits than a JavaScript number can hold.
-  const listed = readList(ListedBackup, text.replace(/("system_identifier":)\s*(\d+)/g, '$1"$2"'))
+  const listed = s.read(v.array(ListedBackup), parseList(text.replace(/("system_identifier":)\s*(\d+)/g, '$1"$2"')))
   if (!listed) return null
   const all = listed.toSorted((a, b) => a.stopMs - b.stopMs)
   const newest = all.at(-1)
@@ -65,13 +65,13 @@ export function parseWalGRepository(text: string, tests: TestResults): WalGRepos
  * @returns `null` if the text is not such a list
  */
 export function backupNames(text: string): readonly string[] | null {
-  const names = readList(s.object({ backup_name: s.text }), text)?.map((one) => one.backup_name)
-  return names?.filter((name) => NAME.test(name)) ?? null
+  const listed = s.read(v.array(s.object({ backup_name: s.text })), parseList(text))
+  return listed?.map((one) => one.backup_name).filter((name) => NAME.test(name)) ?? null
 }
 
 /** Some versions of WAL-G print nothing for an empty list. */
-function readList<S extends s.Schema>(item: S, text: string): readonly s.Output<S>[] | null {
-  return s.read(v.array(item), parseJson(text.trim() || '[]')) as readonly s.Output<S>[] | null
+function parseList(text: string): unknown {
+  return parseJson(text.trim() || '[]')
 }
 
 function backupOf(listed: ListedBackup, tests: TestResults): Backup {

@@ -9,14 +9,14 @@ const CLUSTER: JsonObject = {
   wal_level: 'logical',
   max_slots: 10,
   max_senders: 10,
-  workers: 4,
-  processes: 8,
+  max_workers: 4,
+  max_processes: 8,
   consumers: NONE,
   prepared: NONE,
   superusers: NONE,
   databases: [{ name: 'shop', bytes: 23_000_000_000 }],
 }
-const SHOP: JsonObject = { extensions: ['plpgsql'], without_key: [{ name: 'public.log', bytes: 1, changes: 1 }] }
+const SHOP: JsonObject = { extensions: ['plpgsql'], tables_without_key: [{ name: 'public.log', bytes: 1, changes: 1 }] }
 
 /** Makes the primary answer every query with the JSON document that `answers` has for the database. Returns a list of the connections made. */
 function answering(world: TestWorld, answers: Readonly<Record<string, Json>>): string[] {

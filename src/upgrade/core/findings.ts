@@ -71,6 +71,8 @@ function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] 
   const currentMajor = Math.floor(source.version / 10_000)
   if (currentMajor >= target.major)
     return [blocker(null, `The cluster has PostgreSQL ${currentMajor} already`, ['Name a newer one: --to'])]
+  if (currentMajor < 10)
+    return [blocker(null, `PostgreSQL ${currentMajor} cannot replicate tables`, ['Use pg_upgrade itself'])]
   if (target.kind === 'missing')
     return [
       blocker(null, `PostgreSQL ${target.major} is not installed on this host: ${target.searched.join(', ')}`, [
