@@ -8,6 +8,7 @@
 import { clusterTimeline, type History, switchesIn } from './keys/history.ts'
 import type { ClusterView } from './keys/view.ts'
 import { isObject, type Json, type JsonObject, sectionOf } from './text/json.ts'
+import * as s from './text/schema.ts'
 import { isTruthy, parseBool, textForm, textItems } from './text/values.ts'
 import { asWritten, type Timeline, type TimelineSwitch } from './wal/timeline.ts'
 
@@ -107,25 +108,23 @@ export function hasPartnerForkedEarlier(partner: PartnerPrimary, own: OwnHistory
  * @returns `null` if the site has not rejoined
  */
 export function rejoinedMembers(document: JsonObject): readonly string[] | null {
-  const section = document['standby_cluster']
-  const names = isObject(section) ? section['rejoined'] : undefined
+  const names = sectionOf(document, 'standby_cluster')['rejoined']
   return Array.isArray(names) ? textItems(names) : null
 }
 
 /** `standby_cluster.upgraded`, which `demote-cluster --rejoin` writes when it has proof that the partner was upgraded or rolled back. */
-export interface UpgradedPartner {
-  /** The partner's system identifier, which becomes this cluster's. */
-  readonly system: string
-  /** The members whose old data were only a standby's copy of the partner, and so may be deleted. All other members keep their old data for good. */
-  readonly replaces: readonly string[]
-}
+export type UpgradedPartner = s.Output<typeof UpgradedPartner>
+export const UpgradedPartner = s.lazy(() =>
+  s.object({
+    /** The partner's system identifier, which becomes this cluster's. */
+    system: s.text,
+    /** The members whose old data were only a standby's copy of the partner, and so may be deleted. All other members keep their old data for good. */
+    replaces: s.listOf(s.anyText),
+  }),
+)
 
 export function upgradedPartner(document: JsonObject): UpgradedPartner | null {
-  const section = document['standby_cluster']
-  const upgraded = isObject(section) ? section['upgraded'] : undefined
-  if (!isObject(upgraded)) return null
-  const { system, replaces } = upgraded
-  return typeof system === 'string' ? { system, replaces: Array.isArray(replaces) ? textItems(replaces) : [] } : null
+  return s.read(UpgradedPartner, sectionOf(document, 'standby_cluster')['upgraded'])
 }
 
 /** The system identifiers of the database before and after the last in-place upgrade of this cluster or of its partner. */

@@ -19,11 +19,17 @@ export interface SitePromotion {
   readonly kind: PromotionKind | null
 }
 
+/** The number must leave room for a next one. */
+const SitePromotion = s.lazy(() =>
+  s.object({
+    number: v.pipe(s.positiveCount, v.ltValue(Number.MAX_SAFE_INTEGER)),
+    kind: s.orNull(v.picklist(KINDS)),
+  }),
+)
+
 /** A damaged record counts as none. */
 export function sitePromotion(document: JsonObject): SitePromotion {
-  const { number, kind } = sectionOf(document, 'site_promotion')
-  if (typeof number !== 'number' || !Number.isSafeInteger(number + 1) || number < 1) return { number: 0, kind: null }
-  return { number, kind: KINDS.find((known) => known === kind) ?? null }
+  return s.read(SitePromotion, document['site_promotion']) ?? { number: 0, kind: null }
 }
 
 /**

@@ -1,4 +1,5 @@
-import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
+import { parseJson } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import { type MemberJournal, mergedEvents } from '../diagnostics/incidents/events.ts'
 import { laneOf } from '../diagnostics/incidents/lanes.ts'
 import { findIncidents } from '../diagnostics/incidents/stories.ts'
@@ -14,6 +15,8 @@ const WHILE_SETTLING_MS = 4_000
 const LIMIT_MS = 5_000
 /** At most this many pages of half a megabyte are read from each journal. */
 const PAGES_MAX = 4
+
+const JournalPage = s.object({ records: s.goodItems(s.parsed(s.json, parseRecord)), earlier: s.flag })
 
 let readAt = 0
 let changedAt = 0
@@ -50,11 +53,10 @@ async function journalOf(member: string, sinceMs: number): Promise<MemberJournal
     const before = records[0] ? `&before=${records[0].number}` : ''
     const path = `dashboard/journal?member=${encodeURIComponent(member)}&limit=1000&since=${sinceMs}${before}`
     const answer = await ask(path, { limitMs: LIMIT_MS })
-    const document = answer?.status === 200 ? parseJson(answer.text) : undefined
-    if (!isObject(document) || !Array.isArray(document['records'])) break
-    const earlier = (document['records'] as readonly Json[]).flatMap((one) => parseRecord(one) ?? [])
-    records = [...earlier, ...records]
-    if (document['earlier'] !== true || earlier.length === 0) break
+    const page = answer?.status === 200 ? s.read(JournalPage, parseJson(answer.text)) : null
+    if (!page) break
+    records = [...page.records, ...records]
+    if (!page.earlier || page.records.length === 0) break
   }
   return { member, records }
 }

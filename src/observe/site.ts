@@ -10,10 +10,9 @@ import type { ReadOnlySite, Route } from '../api/routes.ts'
 import { pendingRequest } from '../cluster/keys/failover-request.ts'
 import { adjustedTiming, MINIMUM_GUARDED_TIMING } from '../cluster/settings/settings.ts'
 import { smallestSafeTimeoutMs } from '../cluster/silences.ts'
-import { read } from '../cluster/text/schema.ts'
+import * as s from '../cluster/text/schema.ts'
 import { conversionText } from '../diagnostics/conversion.ts'
 import { migratingMembersOf } from '../diagnostics/migration.ts'
-import { Fields } from '../diagnostics/status/reading/fields.ts'
 import { LatentFault } from '../ports/checkup.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { ReadingControl } from '../ports/control.ts'
@@ -123,20 +122,17 @@ function whyNot(reply: MemberReply): string {
 function parseMeasurements(reply: MemberReply, name: string, scope: string): ObserverMeasurements | string {
   const document = documentOf(reply)
   const measured = document?.['name'] === name && document['scope'] === scope ? readMeasured(document) : null
-  if (!measured) return whyNot(reply)
-  const fields = new Fields(document)
-  const obstacle = fields.text('obstacle')
-  const latent_faults = Array.isArray(fields.json('latent_faults'))
-    ? fields.list('latent_faults', ({ whole }) => read(LatentFault, whole))
-    : null
-  return {
-    ...measured,
-    troubles: fields.texts('troubles'),
-    migration: fields.texts('migration'),
-    obstacle,
-    latent_faults,
-  }
+  return measured ? { ...measured, ...s.readFields(Findings, document) } : whyNot(reply)
 }
+
+const Findings = s.lazy(() =>
+  s.object({
+    troubles: s.atMost(1000, s.listOf(s.line(1000))),
+    migration: s.atMost(1000, s.listOf(s.line(1000))),
+    obstacle: s.orNull(s.line(1000, s.nonEmptyText)),
+    latent_faults: s.orNull(s.atMost(1000, s.goodItems(LatentFault))),
+  }),
+)
 
 /**
  * The `patroni_` metrics are left out, because Patroni serves them and a second source would count each member twice. The agent's `matriarch_`

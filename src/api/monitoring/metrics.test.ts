@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Archiving } from '../../cluster/wal/archiving.ts'
-import { parseDivergedWalList } from '../../cluster/wal/diverged-wal.ts'
+import { parseDivergedWal } from '../../cluster/wal/diverged-wal.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { MemberStatus } from '../../ports/control.ts'
@@ -110,7 +110,7 @@ function tellingAll(): string {
     ],
     archiving: { state: 'failing', sinceMs: 0, file: null, lastArchivedMs: null, waitingBytes: null, waitingFiles: 7 },
     cycles: { cycles: 4, tookMs: 500 },
-    divergedWal: parseDivergedWalList([{ found_at: 9500, commits: 3, directory: '/d', save_error: 'ENOSPC' }]),
+    divergedWal: [parseDivergedWal({ found_at: 9500, commits: 3, directory: '/d', save_error: 'ENOSPC' }) ?? assert.fail()],
     progress: { stalls: [{ cause: 'disk_stalled', forMs: 4500, confirmed: true, detail: '' }], failover: null },
     backups: {
       ageSeconds: 1,

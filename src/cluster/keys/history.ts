@@ -2,13 +2,14 @@
  * The `history` key is the DCS's copy of the cluster's timeline history: one record for each timeline that has ended. With it a member can tell where
  * its own WAL leaves the cluster's without asking the leader.
  */
+import * as v from 'valibot'
 import { type Json, parseJson } from '../text/json.ts'
-import { type Lsn, parseLsn } from '../wal/lsn.ts'
+import * as s from '../text/schema.ts'
+import { Lsn } from '../wal/lsn.ts'
 import {
   asWritten,
   MAX_SKIPPED_TIMELINES,
-  parseTimeline,
-  type Timeline,
+  Timeline,
   type TimelineSwitch,
   timeline,
   UNKNOWN_TIMELINE,
@@ -35,23 +36,20 @@ export interface History {
   readonly whole: boolean
 }
 
+/** A damaged record reads as `null`. */
+export const HistoryKey = s.lazy(() => {
+  const record = v.pipe(
+    v.tuple([Timeline, Lsn, s.or(s.text, ''), s.orNull(s.text), s.orNull(s.text)]),
+    v.transform(([timeline, lsn, reason, at, leader]): HistoryRecord => ({ timeline, lsn, reason, at, leader })),
+  )
+  return v.array(s.orNull(record))
+})
+
 export function parseHistory(stored: StoredValue | undefined): History | null {
   if (!stored) return null
-  const parsed = parseJson(stored.text)
-  if (!Array.isArray(parsed)) return { version: stored.version, records: null, whole: false }
-  const records = (parsed as readonly Json[]).map(parseRecord)
-  const understood = records.filter((record) => record !== null)
-  return { version: stored.version, records: understood, whole: understood.length === records.length }
-}
-
-function parseRecord(value: Json): HistoryRecord | null {
-  if (!Array.isArray(value)) return null
-  const [id, position, reason, at, leader] = value as readonly Json[]
-  const parsedId = parseTimeline(id)
-  const lsn = parseLsn(position)
-  if (parsedId === null || lsn === null) return null
-  const text = (one: Json | undefined): string | null => (typeof one === 'string' ? one : null)
-  return { timeline: parsedId, lsn, reason: text(reason) ?? '', at: text(at), leader: text(leader) }
+  const all = s.read(HistoryKey, parseJson(stored.text))
+  const records = all?.filter((record) => record !== null) ?? null
+  return { version: stored.version, records, whole: all?.includes(null) === false }
 }
 
 export function printHistory(records: readonly HistoryRecord[]): Json {

@@ -1,4 +1,6 @@
-import { isObject, type JsonObject, parseJson } from '../text/json.ts'
+import * as v from 'valibot'
+import { type JsonObject, parseJson } from '../text/json.ts'
+import * as s from '../text/schema.ts'
 import { parseInteger } from '../text/values.ts'
 import type { StoredValue, Version } from './stored.ts'
 
@@ -18,17 +20,24 @@ export interface SyncState {
 
 export const NO_SYNC: SyncState = { version: null, leader: null, voters: [], quorum: 0 }
 
+/** A damaged quorum has no fallback, because a guess could let a member win that lacks commits. */
+export const SyncKey = s.lazy(() => {
+  const names = v.pipe(
+    s.text,
+    v.transform((list) => list.split(',').flatMap((name) => name.trim() || [])),
+  )
+  return s.snakeCase({
+    leader: s.nonEmptyText,
+    voters: s.named('sync_standby', s.or(names, [])),
+    quorum: v.nullish(
+      s.parsed(s.integer, (value) => parseInteger(value) ?? null),
+      0,
+    ),
+  })
+})
+
 export function parseSyncState(stored: StoredValue | undefined): SyncState {
-  if (!stored) return NO_SYNC
-  const inactive = { ...NO_SYNC, version: stored.version }
-  const parsed = parseJson(stored.text)
-  if (!isObject(parsed)) return inactive
-  const { leader, sync_standby: standby, quorum } = parsed
-  if (typeof leader !== 'string' || leader === '') return inactive
-  const votes = quorum === undefined || quorum === null ? 0 : parseInteger(quorum)
-  if (votes === undefined) return inactive
-  const voters = typeof standby === 'string' ? standby.split(',').map((name) => name.trim()) : []
-  return { version: stored.version, leader, voters: voters.filter((name) => name !== ''), quorum: votes }
+  return stored ? { ...NO_SYNC, ...s.read(SyncKey, parseJson(stored.text)), version: stored.version } : NO_SYNC
 }
 
 export function printSyncState(leader: string, voters: Iterable<string>, quorum: number): JsonObject {

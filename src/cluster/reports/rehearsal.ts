@@ -86,5 +86,7 @@ export function loginsJson(logins: readonly RehearsedLogin[]): readonly JsonObje
   return logins.map(s.printer(RehearsedLogin))
 }
 
+export const RehearsedLogins = s.lazy(() => s.atMost(LOGINS_MAX, s.goodItems(RehearsedLogin)))
+
 /** Reads `null` if there is no list, as in Patroni's answers. */
-export const parseLogins = s.reader(s.lazy(() => s.atMost(LOGINS_MAX, s.goodItems(RehearsedLogin))))
+export const parseLogins = s.reader(RehearsedLogins)

@@ -1,6 +1,7 @@
-import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import * as v from 'valibot'
+import type { Json, JsonObject } from '../text/json.ts'
 import { bytesText, spanText } from '../text/quantities.ts'
-import { inOneLine } from '../text/values.ts'
+import * as s from '../text/schema.ts'
 import { elapsedMs, type Instant } from '../time.ts'
 
 /** A measurement of one step of a long operation. */
@@ -131,30 +132,44 @@ export function progressDocument(progress: WorkProgress): JsonObject {
   }
 }
 
-/** @returns `null` unless the document has the form that `progressDocument` writes */
-export function parseWorkProgress(document: Json | undefined): WorkProgress | null {
-  if (!isObject(document) || typeof document['step'] !== 'string') return null
-  const files = parseAmount({
-    done_bytes: document['done_files'] ?? null,
-    total_bytes: document['total_files'] ?? null,
-  })
-  return {
-    step: inOneLine(document['step'], 200),
-    elapsedMs: countOf(document['elapsed_ms']) ?? 0,
-    amount: files ? { ...files, unit: 'files' } : parseAmount(document),
-    bytesPerSecond: countOf(document[files ? 'files_per_second' : 'bytes_per_second']),
-  }
-}
+const figure = () => s.orNull(v.pipe(s.finite, v.minValue(0)))
+const amountOf = (doneBytes: number | null, totalBytes: number | null): Amount | null =>
+  doneBytes === null ? null : { doneBytes, totalBytes: totalBytes || null }
 
-/** Reads `done_bytes` and `total_bytes`. */
+/** What `progressDocument` writes. */
+export const WorkProgress = s.lazy(() =>
+  v.pipe(
+    s.snakeCase({
+      step: s.line(200),
+      elapsedMs: figure(),
+      doneBytes: figure(),
+      totalBytes: figure(),
+      bytesPerSecond: figure(),
+      doneFiles: figure(),
+      totalFiles: figure(),
+      filesPerSecond: figure(),
+    }),
+    v.transform((given): WorkProgress => {
+      const files = amountOf(given.doneFiles, given.totalFiles)
+      return {
+        step: given.step,
+        elapsedMs: given.elapsedMs ?? 0,
+        amount: files ? { ...files, unit: 'files' } : amountOf(given.doneBytes, given.totalBytes),
+        bytesPerSecond: files ? given.filesPerSecond : given.bytesPerSecond,
+      }
+    }),
+  ),
+)
+
+export const RunningWork = s.lazy(() =>
+  v.intersect([s.object({ operation: s.line(1000, s.nonEmptyText) }), WorkProgress]),
+)
+
+export const parseWorkProgress = s.reader(WorkProgress)
+
 export function parseAmount(document: Json | undefined): Amount | null {
-  if (!isObject(document)) return null
-  const doneBytes = countOf(document['done_bytes'])
-  return doneBytes === null ? null : { doneBytes, totalBytes: countOf(document['total_bytes']) || null }
-}
-
-function countOf(value: Json | undefined): number | null {
-  return typeof value === 'number' && Number.isFinite(value) && value >= 0 ? value : null
+  const { doneBytes, totalBytes } = s.readFields(s.snakeCase({ doneBytes: figure(), totalBytes: figure() }), document)
+  return amountOf(doneBytes, totalBytes)
 }
 
 /** A line of `pg_basebackup --progress`: `  2048/40960 kB (5%), 0/1 tablespace`. `null`: another line. */

@@ -270,6 +270,8 @@ export const text = v.string()
 export const number = v.number()
 export const boolean = v.boolean()
 export const nonEmptyText = v.pipe(text, v.nonEmpty())
+/** JSON can spell an infinite number, as `1e999`. */
+export const finite = /* @__PURE__ */ v.pipe(number, /* @__PURE__ */ v.finite())
 export const nonNegative = v.pipe(number, v.minValue(0))
 export const integer = v.pipe(number, v.safeInteger())
 export const count = v.pipe(integer, v.minValue(0))

@@ -1,5 +1,4 @@
 import * as v from 'valibot'
-import type { Json } from '../text/json.ts'
 import { namesText } from '../text/quantities.ts'
 import * as s from '../text/schema.ts'
 import { printUtcSeconds } from '../text/timestamp.ts'
@@ -54,11 +53,6 @@ const TABLES_SHOWN = 5
 const NUMBER_MAX = 8.64e15
 
 export const parseDivergedWal = s.reader(DivergedWal)
-
-/** The reports in a list from another member; anything else in it is left out. */
-export function parseDivergedWalList(value: Json | undefined): readonly DivergedWal[] {
-  return Array.isArray(value) ? (value as readonly Json[]).flatMap((one) => parseDivergedWal(one) ?? []) : []
-}
 
 /** Shortens the list of tables, so that the report fits into the journal and a status document. */
 export function abridged(report: DivergedWal, most = TABLES_SENT): DivergedWal {

@@ -1,4 +1,6 @@
 /* These codes are kept apart from verdict.ts, so that the dashboard's bundle does not include the rules and the settings that they import. */
+import * as v from 'valibot'
+import { or } from '../../cluster/text/schema.ts'
 
 /** The answers to the question whether clients can write. */
 export const VERDICTS = {
@@ -12,15 +14,12 @@ export const VERDICTS = {
   'not-known': { word: 'NOT KNOWN', canWrite: null },
 } as const satisfies Readonly<Record<string, { readonly word: string; readonly canWrite: boolean | null }>>
 export type VerdictCode = keyof typeof VERDICTS
+/** A code that only a newer agent knows counts as `not-known`. */
+export const VerdictCode = or(v.picklist(Object.keys(VERDICTS) as VerdictCode[]), 'not-known')
 
 /** The cluster serves its clients as it is meant to. */
 export function isAsIntended({ code }: Verdict): boolean {
   return code === 'writable' || code === 'follows'
-}
-
-/** A code that only a newer agent knows counts as `not-known`. */
-export function verdictCode(text: string | null): VerdictCode {
-  return text !== null && Object.hasOwn(VERDICTS, text) ? (text as VerdictCode) : 'not-known'
 }
 
 export interface Verdict {

@@ -22,7 +22,7 @@ import {
 import { isDataDiskFull } from './problems/disks.ts'
 import { sharedProblem } from './problems/outsiders.ts'
 import { failoverWords, hasStall } from './problems/stalls.ts'
-import { outlookWords, waitWords } from './reading/waits.ts'
+import type { ReportedWait } from './reading/member-document.ts'
 import type { Verdict, VerdictCode } from './verdict-codes.ts'
 
 /*
@@ -388,6 +388,16 @@ export function verdictOf(facts: ClusterFacts): Verdict {
     facts,
     say('not-known', `${facts.teller} cannot tell whether there is a primary.${unheard}${store}`),
   )
+}
+
+function outlookWords({ leftMs, outlook }: ReportedWait): string {
+  return leftMs === null
+    ? `This wait has no time limit, because ${outlook}.`
+    : `If that lasts another ${spanText(leftMs)}, ${outlook}.`
+}
+
+function waitWords(member: string, wait: ReportedWait): string {
+  return `${member} waits: ${wait.because}. ${outlookWords(wait)}`
 }
 
 const outlookOf = ({ wait }: AnsweringMember['report']): string => (wait ? ` ${outlookWords(wait)}` : '')

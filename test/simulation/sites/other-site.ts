@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { OtherSite } from '../../../src/agent/tasks/other-site.ts'
 import type { Problem, Remedy } from '../../../src/cluster/reports/problem.ts'
-import { Fields } from '../../../src/diagnostics/status/reading/fields.ts'
 import { otherSiteDocument, readOtherSiteReport } from '../../../src/diagnostics/status/sites/other-site-report.ts'
 import { type ClusterState, clusterStateOf } from '../../../src/diagnostics/status/state.ts'
 import type { OtherSiteReport, SiteAnswer, SiteServers } from '../../../src/ports/other-site.ts'
@@ -181,7 +180,7 @@ class Night {
       const members = facts.members.map((member) => {
         const leader = site.host(member.name).agent
         const own = leader && this.#watches.get(leader)?.report()
-        const otherSite = own ? readOtherSiteReport(new Fields(otherSiteDocument(this.#misreport(own)))) : null
+        const otherSite = own ? readOtherSiteReport(otherSiteDocument(this.#misreport(own))) : null
         return { ...member, report: member.report && { ...member.report, otherSite } }
       })
       const state = clusterStateOf({ ...facts, members })

@@ -5,6 +5,7 @@
  */
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { bytesText } from '../../../cluster/text/quantities.ts'
+import { own } from '../../../cluster/text/schema.ts'
 import { type AnsweringMember, answeringMembers, type ClusterFacts } from '../facts.ts'
 import { followsLate } from './slow-failover.ts'
 
@@ -45,16 +46,16 @@ export function networkDelay(facts: ClusterFacts, leader: string, winners: reado
       // The election needs the nearest majority. With no other member left, the witness or the DCS is taken to be as far away as the leader.
       const nearestFirst = others.map((one) => roundTripMs(winner, one)).sort((a, b) => a - b)
       const majorityMs =
-        nearestFirst.slice(0, facts.members.length >> 1).at(-1) ?? winner.report.roundTrips?.get(leader) ?? 0
+        nearestFirst.slice(0, facts.members.length >> 1).at(-1) ?? own(winner.report.roundTripsMs, leader) ?? 0
       const ms = ELECTION_ROUND_TRIPS * majorityMs + (lastNeeded?.ms ?? 0)
       return { ms: Math.round(ms / 100) * 100, caveat: lastNeeded?.caveat ?? '' }
     })
   return delays.sort((a, b) => b.ms - a.ms)[0] ?? { ms: 0, caveat: '' }
 }
 
-/** Patroni and releases up to 5.4 measure nothing, so the figure of either side will do. */
+/** Patroni measures nothing, so the figure of either side will do. */
 function roundTripMs(a: AnsweringMember, b: AnsweringMember): number {
-  return a.report.roundTrips?.get(b.name) ?? b.report.roundTrips?.get(a.name) ?? 0
+  return own(a.report.roundTripsMs, b.name) ?? own(b.report.roundTripsMs, a.name) ?? 0
 }
 
 /** The time until a standby can confirm a commit of the winner, and the WAL that it must fetch first. */

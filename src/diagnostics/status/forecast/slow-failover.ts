@@ -68,7 +68,7 @@ export function brokenLinks(facts: ClusterFacts): readonly string[] {
   const wouldBeStandbyOf = (standby: string, primary: string): boolean =>
     mayLead(primary) && facts.standbysOf(primary, leader).includes(standby)
   return standbys.flatMap(({ name, report }) =>
-    (report.unreached ?? [])
+    report.unreachedPorts
       .filter(({ member }) => standbys.some((one) => one.name === member))
       .filter(({ member, port }) =>
         port === 'postgres'

@@ -6,6 +6,7 @@ import type { Circumstances } from '../../../cluster/problems/kind.ts'
 import { commitLoss } from '../../../cluster/problems/remedies.ts'
 import { needsAction } from '../../../cluster/reports/member-problem.ts'
 import type { Loss } from '../../../cluster/reports/problem.ts'
+import { sectionOf } from '../../../cluster/text/json.ts'
 import { parseBool } from '../../../cluster/text/values.ts'
 import {
   type AnsweringMember,
@@ -16,12 +17,11 @@ import {
   isPrimary,
   leaderOf,
 } from '../facts.ts'
-import { Fields } from '../reading/fields.ts'
 
 export function circumstancesOf(facts: ClusterFacts, member: string | null): Circumstances {
   const { scope, view, settings, members } = facts
   const reportOf = (wanted: string | null) => members.find(({ name }) => name === wanted)?.report
-  const parameters = new Fields(view.config?.document).in('postgresql').object('parameters')
+  const parameters = sectionOf(sectionOf(view.config?.document ?? {}, 'postgresql'), 'parameters')
   return {
     scope,
     member,
@@ -76,7 +76,7 @@ function hasSourceForCopy(facts: ClusterFacts, member: string | null): boolean {
 /** A standby that has not replayed all of its WAL has more than it reports, so the size is an upper bound only if it has found where its WAL ends. */
 function divergedLoss({ view, members }: ClusterFacts, member: string | null): Loss {
   const report = members.find(({ name }) => name === member)?.report
-  const lsn = report?.provenLsn ?? report?.lsn ?? null
+  const lsn = report?.walEnd ?? report?.lsn ?? null
   const bytes = (lsn ?? 0) - (sharedEnd(view, { lsn, timeline: report?.timeline ?? null }) ?? 0)
-  return commitLoss(`that only ${member} has`, bytes, report?.provenLsn == null ? 'at_least' : 'at_most')
+  return commitLoss(`that only ${member} has`, bytes, report?.walEnd == null ? 'at_least' : 'at_most')
 }

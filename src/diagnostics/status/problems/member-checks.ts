@@ -8,7 +8,7 @@ import { type Found, found } from '../../../cluster/problems/table.ts'
 import { closesSite, type MemberProblem, needsAction } from '../../../cluster/reports/member-problem.ts'
 import { parseReplicaUpgrades } from '../../../cluster/reports/replica-upgrade.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
-import { isObject } from '../../../cluster/text/json.ts'
+import { sectionOf } from '../../../cluster/text/json.ts'
 import { own } from '../../../cluster/text/schema.ts'
 import {
   type AnsweringMember,
@@ -52,9 +52,9 @@ export function problemsOfMember(member: SeenMember, facts: ClusterFacts): reado
 const UPGRADE_SHOWN_MS = 86_400_000
 
 function recentUpgrade({ name, report }: AnsweringMember, { view }: ClusterFacts): readonly Found[] {
-  const record = view.config?.document['upgrade_in_place']
-  if (!isObject(record) || (record['phase'] !== 'upgraded' && record['phase'] !== 'finished')) return []
-  const upgrade = own(parseReplicaUpgrades(record['replicas']), name)
+  const { phase, replicas } = sectionOf(view.config?.document ?? {}, 'upgrade_in_place')
+  if (phase !== 'upgraded' && phase !== 'finished') return []
+  const upgrade = own(parseReplicaUpgrades(replicas), name)
   const isRecent = upgrade && report.wallMs !== null && report.wallMs - upgrade.at < UPGRADE_SHOWN_MS
   return isRecent ? [found('replica_upgraded', upgrade)] : []
 }
@@ -184,7 +184,7 @@ function notStreaming({ name, report }: AnsweringMember, facts: ClusterFacts): F
   if (report.replayDelayed) return found('replay_delayed', null)
   // If the leader is down, unreachable or stalled badly enough for a failover, the problem is reported for the leader and not for this replica.
   if (leader.report.state !== 'running' || leader.report.progress.failover || isLeaderOutOfReach(facts)) return null
-  return found('no_stream', { log: report.streamError ?? null })
+  return found('no_stream', { log: report.streamError })
 }
 
 /** A standby leader may be without WAL for this long before that is reported. A failover in the primary cluster takes less time. */
@@ -197,14 +197,14 @@ function standbyClusterWithoutWal({ name, report }: AnsweringMember, facts: Clus
   const { standbyCluster: remote, clusterSwap } = facts.settings
   if (!remote || lockOwner(facts.view) !== name || report.state !== 'running' || report.inRecovery !== true) return null
   if (report.isStreaming || report.replayDelayed || explainsMissingWal(facts)) return null
-  const forMs = report.withoutWalMs ?? null
+  const forMs = report.withoutWalMs
   const source = remote.host ?? (remote.port === null ? null : `port ${remote.port}`)
   // If the agent does not say for how long it has had no WAL, a missing stream is reported at once, except during a swap of sites.
   const isLasting =
     forMs === null
       ? clusterSwap === null && source !== null
       : forMs >= (clusterSwap ? WITHOUT_WAL_IN_SWAP_MS : WITHOUT_WAL_MS)
-  return isLasting ? found('source_silent', { source, forMs, log: report.streamError ?? null }) : null
+  return isLasting ? found('source_silent', { source, forMs, log: report.streamError }) : null
 }
 
 function tooFarBehind({ name, report }: AnsweringMember, facts: ClusterFacts): Found | null {

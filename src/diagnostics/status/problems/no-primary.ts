@@ -78,7 +78,7 @@ function bestStandby(facts: ClusterFacts): AnsweringMember | undefined {
  * until it has replayed all of its WAL after a start, it has more than it reports.
  */
 function missingWalBytes({ view }: ClusterFacts, { report }: AnsweringMember): number {
-  return provenLack(view, { lsn: report.provenLsn ?? null, timeline: report.timeline })
+  return provenLack(view, { lsn: report.walEnd, timeline: report.timeline })
 }
 
 function fallbackOf(facts: ClusterFacts, last: string | null): Fallback {

@@ -1,14 +1,16 @@
 /* The line of `status` with the database's version, size, last backup and WAL archiving. This file is bundled into the dashboard's page. */
 import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
 
-const ARCHIVE_WORDS = {
+export const ARCHIVE_STATES = ['off', 'working', 'falling behind', 'failing', 'standing still'] as const
+type ArchiveState = (typeof ARCHIVE_STATES)[number]
+
+const ARCHIVE_WORDS: Readonly<Record<ArchiveState, string>> = {
   off: 'off',
   working: 'works',
   'falling behind': 'FALLS BEHIND',
   failing: 'FAILS',
   'standing still': 'STANDS STILL',
-} as const
-type ArchiveState = keyof typeof ARCHIVE_WORDS
+}
 
 /** What the leader reports about its database. Each field is `null` if it is unknown. */
 export interface DatabaseState {
@@ -21,10 +23,6 @@ export interface DatabaseState {
 interface DatabaseFacts {
   readonly database?: DatabaseState
   readonly backups: { readonly lastMsAgo: number | null } | null
-}
-
-export function archiveStateOf(text: string | null): ArchiveState | null {
-  return text !== null && Object.hasOwn(ARCHIVE_WORDS, text) ? (text as ArchiveState) : null
 }
 
 /** `PostgreSQL 17.2, 1.2 GB. Last backup: 3 h ago. WAL archiving: works.` It is `null` if no leader reports these facts. */

@@ -21,7 +21,8 @@ import {
   reader,
   type Schema,
 } from '../../../cluster/text/schema.ts'
-import { VERDICTS, type VerdictCode } from '../verdict-codes.ts'
+import { VerdictCode } from '../verdict-codes.ts'
+import { ARCHIVE_STATES } from './database.ts'
 
 const text = line(1000, nonEmptyText)
 const list = <S extends Schema>(item: S) => atMost(1000, listOf(item))
@@ -121,7 +122,7 @@ export const CLUSTER_STATE = object({
   teller: text,
   scope: text,
   /** Whether the cluster takes writes. */
-  verdict: object({ code: or(v.picklist(Object.keys(VERDICTS) as VerdictCode[]), 'not-known'), sentence: text }),
+  verdict: object({ code: VerdictCode, sentence: text }),
   problems: list(PROBLEM),
   ifLeaderIsLost: orNull(text),
   /** The timeout, the voters and the heartbeat statistics, while fast failover is active. */
@@ -171,7 +172,7 @@ export const CLUSTER_STATE = object({
     object({
       version: orNull(text),
       sizeBytes: orNull(number),
-      archive: orNull(v.picklist(['off', 'working', 'falling behind', 'failing', 'standing still'])),
+      archive: orNull(v.picklist(ARCHIVE_STATES)),
     }),
   ),
 })

@@ -3,63 +3,55 @@
  * /dashboard/member`, and words the line "Other site" of `status`.
  */
 
-import type { JsonObject } from '../../../cluster/text/json.ts'
+import * as v from 'valibot'
+import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
+import * as s from '../../../cluster/text/schema.ts'
 import { type OtherSiteReport, SITE_FAULTS, type SiteLag } from '../../../ports/other-site.ts'
-import type { Fields } from '../reading/fields.ts'
-import { type ClusterState } from '../reading/read-state.ts'
+import type { ClusterState } from '../reading/read-state.ts'
 
-export function otherSiteDocument({ name, role, leader, lag, fault, archives, closure }: OtherSiteReport): JsonObject {
-  return {
-    name,
-    role,
-    leader,
-    lag: lag && { ...lag },
-    fault: fault && {
-      cause: fault.cause,
-      for_ms: fault.forMs,
-      lasting: fault.isLasting,
-      detail: fault.detail,
-      major: fault.major,
-    },
-    archives,
-    // `closure` says why this site would stay closed to clients after a restart. With `null` it would open.
-    ...(closure !== undefined && { restart: { closes: closure !== null, reason: closure } }),
-  }
+export const OtherSiteDocument = s.lazy(() => {
+  const text = s.orNull(s.line(1000, s.nonEmptyText))
+  return s.object({
+    name: text,
+    role: v.pipe(
+      s.nonEmptyText,
+      v.transform((role) => (role === 'primary' || role === 'standby' ? role : 'unknown')),
+    ),
+    leader: text,
+    lag: s.orNull(
+      s.object({ bytes: s.finite, ms: s.orNull(s.finite), bound: s.orNull(v.picklist(['at_least', 'at_most'])) }),
+    ),
+    fault: s.orNull(
+      s.snakeCase({
+        cause: v.picklist(SITE_FAULTS),
+        forMs: s.or(s.finite, 0),
+        isLasting: s.named('lasting', s.flag),
+        detail: text,
+        major: s.orNull(s.finite),
+      }),
+    ),
+    archives: s.orNull(s.boolean),
+    /** Whether this site would stay closed to clients after a restart, and why. */
+    restart: s.orAbsent(s.object({ closes: s.boolean, reason: text })),
+  })
+})
+
+export function otherSiteDocument({ closure, ...report }: OtherSiteReport): JsonObject {
+  const restart = closure !== undefined && { restart: { closes: closure !== null, reason: closure } }
+  return s.print(OtherSiteDocument, { ...report, ...restart })
 }
 
-export function readOtherSiteReport(fields: Fields): OtherSiteReport | null {
-  if (fields.text('role') === null) return null
-  const [fault, restart] = [fields.in('fault'), fields.in('restart')]
-  const cause = SITE_FAULTS.find((one) => one === fault.text('cause'))
-  const [forMs, isLasting] = [fault.number('for_ms') ?? 0, fault.flag('lasting')]
-  return {
-    ...readCommonPart(fields),
-    fault: cause ? { cause, forMs, isLasting, detail: fault.text('detail'), major: fault.number('major') } : null,
-    archives: fields.optionalFlag('archives'),
-    ...(restart.optionalFlag('closes') !== null && { closure: restart.text('reason') }),
-  }
-}
-
-type CommonPart = Pick<OtherSiteReport, 'name' | 'role' | 'leader' | 'lag'>
-
-function readCommonPart(fields: Fields): CommonPart {
-  const lag = fields.in('lag')
-  const [role, bytes, bound] = [fields.text('role'), lag.number('bytes'), lag.text('bound')]
-  return {
-    name: fields.text('name'),
-    role: role === 'primary' || role === 'standby' ? role : 'unknown',
-    leader: fields.text('leader'),
-    lag:
-      bytes === null
-        ? null
-        : { bytes, ms: lag.number('ms'), bound: bound === 'at_least' || bound === 'at_most' ? bound : null },
-  }
+export function readOtherSiteReport(json: Json): OtherSiteReport | null {
+  const document = s.read(OtherSiteDocument, json)
+  if (!document) return null
+  const { restart, ...report } = document
+  return { ...report, ...(restart && { closure: restart.reason }) }
 }
 
 export type OtherSiteState = NonNullable<ClusterState['otherSite']>
 
-/** @param report `null`: this site has no leader, or its leader is of an older release or has not finished its first poll of the other site */
+/** @param report `null`: this site has no leader, or its leader runs Patroni or has not finished its first poll of the other site */
 export function otherSiteState(report: OtherSiteReport | null, isStandbySite: boolean): OtherSiteState {
   if (!report) {
     const text = 'Other site: unknown, because no leader of this site reports on it.'

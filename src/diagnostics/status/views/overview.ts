@@ -1,22 +1,24 @@
 import { rootCauses } from '../../../cluster/reports/problem.ts'
 import type { Json } from '../../../cluster/text/json.ts'
-import { Fields } from '../reading/fields.ts'
+import * as s from '../../../cluster/text/schema.ts'
 import type { ClusterState } from '../state.ts'
-import { VERDICTS, type VerdictCode, verdictCode } from '../verdict-codes.ts'
+import { VERDICTS, VerdictCode } from '../verdict-codes.ts'
 
 /** One cluster in the overview of several. */
-export interface ClusterSummary {
-  readonly scope: string
-  readonly code: VerdictCode
-  readonly sentence: string
-  /** The cluster's errors and warnings, worst first. Notes are left out. */
-  readonly problems: readonly string[]
-}
+export type ClusterSummary = s.Output<typeof ClusterSummary>
+export const ClusterSummary = s.lazy(() =>
+  s.object({
+    scope: s.line(1000, s.nonEmptyText),
+    code: VerdictCode,
+    sentence: s.or(s.line(1000), ''),
+    /** The cluster's errors and warnings, worst first. Notes are left out. */
+    problems: s.listOf(s.line(1000)),
+  }),
+)
 
-/** `failed` has the reasons why no member could be asked. */
-export function summaryOf(scope: string, state: ClusterState | null, failed: readonly string[]): ClusterSummary {
+export function summaryOf(scope: string, state: ClusterState | null, errors: readonly string[]): ClusterSummary {
   if (!state)
-    return { scope, code: 'not-known', sentence: `No member could be asked: ${failed.join('; ')}`, problems: [] }
+    return { scope, code: 'not-known', sentence: `No member could be asked: ${errors.join('; ')}`, problems: [] }
   const problems = rootCauses(state.problems).flatMap(({ severity, member, text }) =>
     severity === 'note' ? [] : [`${member === null ? '' : `${member}: `}${text}`],
   )
@@ -42,12 +44,5 @@ function urgency({ code, problems }: ClusterSummary): number {
 }
 
 export function readOverview(document: Json | undefined): readonly ClusterSummary[] | null {
-  const all = new Fields(document)
-  if (!Array.isArray(all.json('clusters'))) return null
-  return all.list('clusters', (one) => {
-    const scope = one.text('scope')
-    if (scope === null) return null
-    const sentence = one.text('sentence') ?? ''
-    return { scope, code: verdictCode(one.text('code')), sentence, problems: one.texts('problems') }
-  })
+  return s.read(s.object({ clusters: s.goodItems(ClusterSummary) }), document)?.clusters ?? null
 }

@@ -1,9 +1,9 @@
 import type { Member } from '../../../cluster/keys/member.ts'
 import type { Json } from '../../../cluster/text/json.ts'
+import * as s from '../../../cluster/text/schema.ts'
 import { elapsedMs, type Instant } from '../../../cluster/time.ts'
-import type { MemberLag, WalSample } from '../../../ports/insight.ts'
+import { type MemberLag, WalSample } from '../../../ports/insight.ts'
 import type { Observation } from '../../../ports/postgres-sql.ts'
-import { Fields } from '../reading/fields.ts'
 
 /** Each HA cycle adds one sample, so these cover over an hour at the default `loop_wait`. */
 const RECENT_MAX = 400
@@ -95,15 +95,7 @@ function highestLags(lag: readonly MemberLag[]): readonly MemberLag[] {
   return [...highest.values()].sort((a, b) => b.bytes - a.bytes).slice(0, MEMBERS_MAX)
 }
 
-/** Reads the answer to `GET /dashboard/history`. An older agent answers with its status instead, which has no samples. */
+/** Reads the answer to `GET /dashboard/history`. Patroni answers with its status instead, which has no samples. */
 export function readSamples(document: Json | undefined): readonly WalSample[] {
-  return new Fields(document).list('samples', (sample) => {
-    const [at, ms, walBytes] = [sample.number('at'), sample.number('ms'), sample.number('walBytes')]
-    if (at === null || ms === null || ms <= 0 || walBytes === null) return null
-    const lag = sample.list('lag', (one) => {
-      const [member, bytes] = [one.text('member'), one.number('bytes')]
-      return member === null || bytes === null ? null : { member, bytes }
-    })
-    return { at, ms, walBytes, isPrimary: sample.flag('isPrimary'), lag }
-  })
+  return s.readFields(s.object({ samples: s.listOf(WalSample) }), document).samples
 }
