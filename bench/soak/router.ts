@@ -9,7 +9,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Handover, printRoutingPicture, type RoutingState } from '../../src/cluster/reports/routing.ts'
+import { type Handover, printRoutingState, type RoutingState } from '../../src/cluster/reports/routing.ts'
 import { freePorts } from '../../test/harness/ports.ts'
 import { type Program, resourceUse, startProgram } from '../../test/harness/processes.ts'
 import { asUser, giveTo, serverUser } from '../../test/harness/server-user.ts'
@@ -52,7 +52,7 @@ function pictureOf(member: number): RoutingState {
 
 const servers = NAMES.map((_, member) =>
   createServer((request, response) => {
-    const answer = (): void => void response.end(JSON.stringify(printRoutingPicture(pictureOf(member))))
+    const answer = (): void => void response.end(JSON.stringify(printRoutingState(pictureOf(member))))
     if (request.method === 'POST') {
       request.resume().on('end', () => events.emit('held'))
       return answer()

@@ -7,7 +7,7 @@
  * service never stops taking writes because a lost site was started again, or because an unrelated cluster ran at the same time.
  */
 import type { OwnHistory, PartnerPrimary } from './partner-site.ts'
-import { epochMs, parseTimestamp } from './text/timestamp.ts'
+import { parseEpochMs } from './text/timestamp.ts'
 import { isPitrAfter } from './wal/pitr-reason.ts'
 
 /** initdb puts its time into the upper half of a system identifier, and a major upgrade begins with an initdb. */
@@ -20,9 +20,7 @@ function createdMs(systemIdentifier: string | null | undefined): number {
  * @returns what the partner did in this site's absence, or `null` if nothing is proven
  */
 export function partnerTakeoverProof(partner: PartnerPrimary, own: OwnHistory, checkpointMs: number): string | null {
-  const promotions = (own.recorded?.records ?? [])
-    .flatMap(({ at }) => parseTimestamp(at ?? '') ?? [])
-    .map((at) => epochMs(at) ?? 0)
+  const promotions = (own.recorded?.records ?? []).flatMap(({ at }) => parseEpochMs(at ?? '') ?? [])
   // The promotions in the `history` key count as activity too, because this member's data may be older than those of the rest of the site.
   const lastActiveMs = Math.max(checkpointMs, createdMs(own.systemIdentifier), ...promotions)
   if (partner.systemIdentifier === own.systemIdentifier)

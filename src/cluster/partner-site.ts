@@ -69,7 +69,6 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
   if (partner.systemIdentifier !== own.systemIdentifier) return null
   // This site's present timeline is that of this member's data, or that of the `history` key if the data are older.
   const present = Math.max(own.local?.timeline ?? 0, clusterTimeline(own.recorded))
-  // `asWritten` gives the switchpoints exactly as the history files have them.
   const ownSwitches = asWritten([...(own.local?.switches ?? []), ...switchesIn(own.recorded)])
   const theirs = asWritten(partner.history)
   // Both sites may have used one timeline number for different timelines, so every switchpoint of this site must be in the partner's history too. A
@@ -91,15 +90,14 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
  */
 export function hasPartnerForkedEarlier(partner: PartnerPrimary, own: OwnHistory): boolean {
   if (partner.systemIdentifier !== own.systemIdentifier) return false
-  // `fork` is the first timeline that the two sites left at different LSNs. `leadBytes` is positive if this site left it later.
-  const fork = [...(own.local?.switches ?? []), ...switchesIn(own.recorded)]
+  const firstFork = [...(own.local?.switches ?? []), ...switchesIn(own.recorded)]
     .toSorted((a, b) => a.timeline - b.timeline)
     .flatMap(({ timeline, switchpoint }) => {
       const theirs = partner.history.find((one) => one.timeline === timeline)
-      return theirs ? [{ timeline, leadBytes: switchpoint - theirs.switchpoint }] : []
+      return theirs ? [{ timeline, laterByBytes: switchpoint - theirs.switchpoint }] : []
     })
-    .find(({ leadBytes }) => leadBytes !== 0)
-  return fork !== undefined && fork.leadBytes > 0 && fork.timeline !== own.followed
+    .find(({ laterByBytes }) => laterByBytes !== 0)
+  return firstFork !== undefined && firstFork.laterByBytes > 0 && firstFork.timeline !== own.followed
 }
 
 /**

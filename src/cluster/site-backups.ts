@@ -12,7 +12,7 @@ export function expectsBackups(document: JsonObject): boolean | null {
  * Returns `partner_site.expect_backups: true`, unless that key is already set or there is no partner site. A promotion adds it to the dynamic
  * configuration, so that `status` expects backups of the site that has become production.
  */
-export function promotionMark(document: JsonObject): JsonObject {
+export function backupExpectation(document: JsonObject): JsonObject {
   const partner = document['partner_site']
   return isObject(partner) && expectsBackups(document) === null
     ? { partner_site: { ...partner, expect_backups: true } }

@@ -4,7 +4,7 @@ import { version } from './keys/stored.ts'
 import { viewFromKeys } from './keys/view.ts'
 import { checkSchedule } from './settings/schedule.ts'
 import { clusterSettings, DEFAULT_TIMING } from './settings/settings.ts'
-import { checkPossibility, checkRequest, rawRequest, requestProgress, statusUnknown } from './switchover-check.ts'
+import { checkPossibility, checkRequest, requestProgress, statusUnknown } from './switchover-check.ts'
 import type { JsonObject } from './text/json.ts'
 import { printTimestamp } from './text/timestamp.ts'
 
@@ -72,26 +72,26 @@ const BAD: readonly (readonly [
 ]
 for (const [action, body, paused, answer] of BAD)
   test(`13.1 a ${action} request ${JSON.stringify(body)}${paused ? ' in pause' : ''}: ${answer}`, () => {
-    const checked = checkRequest(action, rawRequest(body), { paused, wallMs: NOW })
+    const checked = checkRequest(action, body, { paused, wallMs: NOW })
     assert.equal(checked.kind === 'refused' && `${checked.status} ${checked.text}`, answer)
   })
 
 test('13.1 a failover request that names the current leader is handled as a switchover', () => {
   const body = { leader: 'a', candidate: 'b' }
-  const checked = checkRequest('failover', rawRequest(body), { paused: false, wallMs: NOW })
+  const checked = checkRequest('failover', body, { paused: false, wallMs: NOW })
   assert.ok(checked.kind === 'valid')
   assert.deepEqual(checked.request, { action: 'switchover', leader: 'a', candidate: 'b', scheduledAt: null })
 })
 
 test('13.1 the old field "member" is used if candidate is empty, and an empty scheduled_at means now', () => {
   const body = { leader: 'a', candidate: '', member: 'b', scheduled_at: '' }
-  const checked = checkRequest('switchover', rawRequest(body), { paused: true, wallMs: NOW })
+  const checked = checkRequest('switchover', body, { paused: true, wallMs: NOW })
   assert.ok(checked.kind === 'valid')
   assert.deepEqual(checked.request, { action: 'switchover', leader: 'a', candidate: 'b', scheduledAt: null })
 })
 
 test('13.1 scheduled_at keeps its time zone offset', () => {
-  const checked = checkRequest('switchover', rawRequest({ leader: 'a', scheduled_at: FUTURE }), {
+  const checked = checkRequest('switchover', { leader: 'a', scheduled_at: FUTURE }, {
     paused: false,
     wallMs: NOW,
   })

@@ -40,66 +40,35 @@ export interface Refusal {
 
 export type RequestCheck = { readonly kind: 'valid'; readonly request: ManualRequest } | Refusal
 
-/** The fields of a request body, or the options of `matriarchctl`, before validation. Empty values count as absent. */
-export interface RawRequest {
-  readonly leader: Json | undefined
-  readonly candidate: Json | undefined
-  readonly scheduledAt: Json | undefined
-  readonly gentle: Json | undefined
-  readonly site?: Json
-  readonly allowSlotLoss?: Json
-  readonly allowUnfit?: Json
-  readonly oldPrimaryIsDown?: Json
+/** `member` is the old name of `candidate`. */
+export function requestedCandidate({ candidate, member }: JsonObject): Json | undefined {
+  return isTruthy(candidate) ? candidate : member
 }
 
-/** Reads the body of `POST /switchover` and `/failover`; `member` is the old name of `candidate`. */
-export function rawRequest(body: JsonObject): RawRequest {
-  const {
-    leader,
-    candidate,
-    member,
-    scheduled_at,
-    gentle,
-    site,
-    allow_slot_loss: allowSlotLoss,
-    allow_unfit: allowUnfit,
-    old_primary_is_down: oldPrimaryIsDown,
-  } = body
-  return {
-    leader,
-    candidate: isTruthy(candidate) ? candidate : member,
-    scheduledAt: scheduled_at,
-    gentle,
-    ...(site === undefined ? {} : { site }),
-    ...(allowSlotLoss === undefined ? {} : { allowSlotLoss }),
-    ...(allowUnfit === undefined ? {} : { allowUnfit }),
-    ...(oldPrimaryIsDown === undefined ? {} : { oldPrimaryIsDown }),
-  }
-}
+const FLAGS = ['gentle', 'allow_slot_loss', 'allow_unfit', 'old_primary_is_down']
 
-/** Whether a request makes sense by itself, whatever the cluster looks like. A failover that names a leader is a switchover from here on. */
+/**
+ * Whether the body of `POST /switchover` or `/failover` makes sense by itself, whatever the cluster looks like. Empty values count as absent. A
+ * failover that names a leader is a switchover from here on.
+ */
 export function checkRequest(
   action: ManualAction,
-  raw: RawRequest,
+  body: JsonObject,
   now: { readonly paused: boolean; readonly wallMs: number },
 ): RequestCheck {
-  const leader = isTruthy(raw.leader) ? textForm(raw.leader) : null
-  const candidate = isTruthy(raw.candidate) ? textForm(raw.candidate) : null
-  const schedule = isTruthy(raw.scheduledAt) ? (raw.scheduledAt as Json) : null
+  const nameIn = (value: Json | undefined): string | null => (isTruthy(value) ? textForm(value) : null)
+  const leader = nameIn(body['leader'])
+  const candidate = nameIn(requestedCandidate(body))
+  const schedule = isTruthy(body['scheduled_at']) ? (body['scheduled_at'] as Json) : null
   if (action === 'failover' && candidate === null)
     return refused(400, 'Failover could be performed only to a specific candidate')
   if (action === 'switchover' && leader === null)
     return refused(400, 'Switchover could be performed only from a specific leader')
-  if (!['undefined', 'boolean'].includes(typeof raw.gentle)) return refused(400, 'gentle: expected true or false')
-  if (!['undefined', 'boolean'].includes(typeof raw.allowSlotLoss))
-    return refused(400, 'allow_slot_loss: expected true or false')
-  if (!['undefined', 'boolean'].includes(typeof raw.allowUnfit))
-    return refused(400, 'allow_unfit: expected true or false')
-  if (!['undefined', 'boolean'].includes(typeof raw.oldPrimaryIsDown))
-    return refused(400, 'old_primary_is_down: expected true or false')
-  if (raw.gentle === true && leader === null) return refused(400, 'Only a switchover can be gentle')
+  const badFlag = FLAGS.find((key) => key in body && typeof body[key] !== 'boolean')
+  if (badFlag) return refused(400, `${badFlag}: expected true or false`)
+  if (body['gentle'] === true && leader === null) return refused(400, 'Only a switchover can be gentle')
   // A named candidate overrides `site`, which is then ignored.
-  const site = candidate === null && isTruthy(raw.site) ? raw.site : undefined
+  const site = candidate === null && isTruthy(body['site']) ? body['site'] : undefined
   if (site !== undefined && typeof site !== 'string') return refused(400, 'site: expected the name of a site')
   if (action === 'failover' && schedule !== null) return refused(400, "Failover can't be scheduled")
   if (schedule !== null && now.paused) return refused(400, "Can't schedule switchover in the paused state")
@@ -114,10 +83,10 @@ export function checkRequest(
     candidate,
     ...(site === undefined ? {} : { site }),
     scheduledAt: due?.at ?? null,
-    ...(raw.gentle === true ? { gentle: true } : {}),
-    ...(raw.allowSlotLoss === true ? { allowSlotLoss: true } : {}),
-    ...(raw.allowUnfit === true ? { allowUnfit: true } : {}),
-    ...(raw.oldPrimaryIsDown === true ? { oldPrimaryIsDown: true } : {}),
+    ...(body['gentle'] === true ? { gentle: true } : {}),
+    ...(body['allow_slot_loss'] === true ? { allowSlotLoss: true } : {}),
+    ...(body['allow_unfit'] === true ? { allowUnfit: true } : {}),
+    ...(body['old_primary_is_down'] === true ? { oldPrimaryIsDown: true } : {}),
   }
   return { kind: 'valid', request }
 }

@@ -1,4 +1,4 @@
-import { countedHostsIn, fields, hostsIn, rulesIn, withReporting } from '../../cluster/connections/listed-hosts.ts'
+import { countedHostsIn, ruleFields, hostsIn, rulesIn, withReporting } from '../../cluster/connections/listed-hosts.ts'
 import { configForOtherSite, OTHER_SITE_SLOT } from '../../cluster/connections/other-site.ts'
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { AGENT_GRACE_MS } from '../../cluster/keys/peer-lease.ts'
@@ -122,7 +122,7 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
   })
   const rules = rulesIn(first.dynamic)
   // The rules for the new site's clients go before the `reject` rules at the end of pg_hba, because the first matching rule wins.
-  const firstTrailingReject = rules.findLastIndex((rule) => !fields(rule).includes('reject')) + 1
+  const firstTrailingReject = rules.findLastIndex((rule) => !ruleFields(rule).includes('reject')) + 1
   // Without the key, the new cluster would get the default mode instead of the first cluster's.
   const hasSameReplication =
     'synchronous_mode' in first.dynamic &&

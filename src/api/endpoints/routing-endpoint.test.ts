@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseRoutingPicture } from '../../cluster/reports/routing.ts'
+import { parseRoutingState } from '../../cluster/reports/routing.ts'
 import { fakeAgent, ROUTING } from '../testing/fake-agent.ts'
 import { exchange, withServer } from '../testing/wire.ts'
 
@@ -13,7 +13,7 @@ test('GET /routing tells a router where clients can write, in the form that the 
     async ({ port }) => {
       const { status, body } = await exchange(port, 'GET /routing?router=app1&since=a-0&wait=1')
       assert.equal(status, 200)
-      assert.deepEqual(parseRoutingPicture(JSON.parse(body)), ROUTING)
+      assert.deepEqual(parseRoutingState(JSON.parse(body)), ROUTING)
       assert.deepEqual(agent.asked, [['routing', { router: 'app1', since: 'a-0' }]])
     },
     agent,
@@ -47,7 +47,7 @@ test('GET /routing-status needs no credentials, and registers no router', async 
     { authentication: { username: 'router', password: 'secret' } },
     async ({ port }) => {
       const { status, body } = await exchange(port, 'GET /routing-status?router=app1&wait=9')
-      assert.deepEqual([status, parseRoutingPicture(JSON.parse(body))], [200, ROUTING])
+      assert.deepEqual([status, parseRoutingState(JSON.parse(body))], [200, ROUTING])
     },
     agent,
   )

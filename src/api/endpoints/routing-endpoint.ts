@@ -5,7 +5,7 @@ import {
   isRouterName,
   parseArrival,
   parseHoldAnswer,
-  printRoutingPicture,
+  printRoutingState,
   type RoutingState,
 } from '../../cluster/reports/routing.ts'
 import type { AgentControl } from '../../ports/control.ts'
@@ -41,7 +41,7 @@ export const routing: Handler = async ({ query }, { control, signal }) => {
 }
 
 function routingResponse(control: Pick<AgentControl, 'status'>, picture: RoutingState): ApiResponse {
-  return json(200, printRoutingPicture({ ...picture, recoveredAt: control.status().settings.recoveredAt }))
+  return json(200, printRoutingState({ ...picture, recoveredAt: control.status().settings.recoveredAt }))
 }
 
 /**

@@ -8,7 +8,7 @@ import {
   checkRequest,
   type ManualAction,
   type ManualRequest,
-  rawRequest,
+  requestedCandidate,
   requestProgress,
   statusUnknown,
   unknownSite,
@@ -48,8 +48,8 @@ type Body = Parameters<typeof parseBody>[0]
 async function serveManualRequest(calledAs: ManualAction, requestBody: Body, call: Call): Promise<ApiResponse> {
   const body = parseBody(requestBody, 'required')
   if (body.kind === 'bad') return badRequest(call, body)
-  const raw = rawRequest(body.object)
-  const shown = [raw.leader, raw.candidate, raw.scheduledAt].map((value) => textForm(value === '' ? null : value))
+  const raw = body.object
+  const shown = [raw['leader'], requestedCandidate(raw), raw['scheduled_at']].map((value) => textForm(value === '' ? null : value))
   call.log.info(`received ${calledAs} request with leader=${shown[0]} candidate=${shown[1]} scheduled_at=${shown[2]}`)
   return checkAndWrite(calledAs, raw, call, false)
 }
@@ -62,7 +62,7 @@ async function serveManualRequest(calledAs: ManualAction, requestBody: Body, cal
  */
 async function checkAndWrite(
   calledAs: ManualAction,
-  raw: ReturnType<typeof rawRequest>,
+  raw: JsonObject,
   call: Call,
   isWarm: boolean,
 ): Promise<ApiResponse> {

@@ -8,7 +8,7 @@ export function hostNetwork(address: string): string {
   return `${address}/${address.includes(':') ? 128 : 32}`
 }
 
-export const fields = (rule: string): readonly string[] => rule.trim().split(/\s+/)
+export const ruleFields = (rule: string): readonly string[] => rule.trim().split(/\s+/)
 
 export function rulesIn({ postgresql }: JsonObject): readonly string[] {
   const listed = isObject(postgresql) ? postgresql['pg_hba'] : null
@@ -19,7 +19,7 @@ export function rulesIn({ postgresql }: JsonObject): readonly string[] {
 const REPORTING_MARK = ' # reporting'
 
 function hostOfRule(rule: string): string | null {
-  const [, database, , from = ''] = fields(rule)
+  const [, database, , from = ''] = ruleFields(rule)
   const [address = ''] = from.split('/')
   return database === 'replication' && from === hostNetwork(address) ? address : null
 }

@@ -1,6 +1,6 @@
 import { clusterSettings, DEFAULT_TIMING, permanentSlotsKey } from '../settings/settings.ts'
 import { type JsonObject, sectionOf } from '../text/json.ts'
-import { fields, hostNetwork, hostsIn, rulesIn } from './listed-hosts.ts'
+import { ruleFields, hostNetwork, hostsIn, rulesIn } from './listed-hosts.ts'
 
 /*
  * A cluster made by `matriarch init` keeps three settings for the cluster in its other site: `pg_hba` rules, a slot and `partner_site`. The rules
@@ -14,10 +14,10 @@ export const OTHER_SITE_SLOT = 'other_site'
 export const OTHER_SITE_FILE = 'other-site.yml'
 const MARK = ' # other site'
 
-const isFor = (rule: string, address: string): boolean => fields(rule)[3] === hostNetwork(address)
+const isFor = (rule: string, address: string): boolean => ruleFields(rule)[3] === hostNetwork(address)
 
 function otherSiteHost(rule: string): string | null {
-  return rule.endsWith(MARK) ? (fields(rule)[3] ?? null) : null
+  return rule.endsWith(MARK) ? (ruleFields(rule)[3] ?? null) : null
 }
 
 export function otherSiteHosts(dynamic: JsonObject): readonly string[] {

@@ -1,6 +1,6 @@
+/** Parses and prints the value of PostgreSQL's parameter synchronous_standby_names (spec postgres.md 8.2 and 8.4). */
 import { quoteIdentifier } from '../text/sql.ts'
 import { applicationName } from './application-name.ts'
-/** This file parses and prints the value of PostgreSQL's parameter synchronous_standby_names (spec postgres.md 8.2 and 8.4). */
 
 /** No standby has this name, so commits wait until a real standby is listed instead. */
 export const STRICT_PLACEHOLDER = '__patroni_strict_sync_replica_placeholder__'

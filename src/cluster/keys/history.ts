@@ -104,11 +104,10 @@ export function withSkippedTimelines(
   switches: readonly TimelineSwitch[],
   current: Timeline,
 ): readonly TimelineSwitch[] {
-  // `asWritten` undoes the correction of switchpoints for a later PITR. `count` is how many timeline numbers were skipped after this switch.
   return asWritten(switches).flatMap((one, i) => {
-    const count = (switches[i + 1]?.timeline ?? current) - one.timeline - 1
-    if (count <= 0 || count > MAX_SKIPPED_TIMELINES) return [one]
-    const skipped = Array.from({ length: count }, (_, k) => timeline(one.timeline + 1 + k))
+    const skippedCount = (switches[i + 1]?.timeline ?? current) - one.timeline - 1
+    if (skippedCount <= 0 || skippedCount > MAX_SKIPPED_TIMELINES) return [one]
+    const skipped = Array.from({ length: skippedCount }, (_, k) => timeline(one.timeline + 1 + k))
     return [
       one,
       ...skipped.map((number) => ({ timeline: number, switchpoint: one.switchpoint, reason: SKIPPED_REASON })),
@@ -132,10 +131,9 @@ export function sharedWalEnd(
   const records = switchesIn(history)
   const possibleForks = (ownHistory ?? []).flatMap((switched) => {
     const clusterSwitch = records.find((record) => record.timeline === switched.timeline)
-    // `written` is the switchpoint before the correction for a later PITR.
     const differs =
       clusterSwitch &&
-      (clusterSwitch.written ?? clusterSwitch.switchpoint) !== (switched.written ?? switched.switchpoint)
+      (clusterSwitch.writtenSwitchpoint ?? clusterSwitch.switchpoint) !== (switched.writtenSwitchpoint ?? switched.switchpoint)
     return differs ? [clusterSwitch.switchpoint, switched.switchpoint] : []
   })
   if (own !== UNKNOWN_TIMELINE && own < clusterTimeline(history)) {

@@ -33,7 +33,7 @@ export function sharedEnd({ history }: ClusterView, end: ReportedEnd): number | 
  * have written more in its last cycle. The result is 0 if nothing proves that WAL is missing. In particular it is 0 if the last leader was never
  * promoted, because the published position is then that of the leader before it.
  */
-export function provenLack(view: ClusterView, end: ReportedEnd): number {
+export function provenMissingBytes(view: ClusterView, end: ReportedEnd): number {
   const wasPromoted = Math.max(1, clusterTimeline(view.history)) >= (view.status.timeline ?? 0)
   const shared = sharedEnd(view, end)
   return wasPromoted && shared !== null ? Math.max(0, view.status.lastLsn - shared) : 0

@@ -99,7 +99,7 @@ export function isVersionBelow(version: string | null, limit: readonly number[])
   return parts.length === 0 || isBelow(parts, limit)
 }
 
-/** Returns the member's address in the built-in Raft. Members with another DCS, and releases before 5.1, publish none. */
+/** Returns the member's address in the built-in Raft. Members with another DCS publish none. */
 export function raftAddressOf({ raw }: MemberData): string | undefined {
   return typeof raw['raft_addr'] === 'string' ? raw['raft_addr'] : undefined
 }

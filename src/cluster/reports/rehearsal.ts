@@ -41,7 +41,6 @@ const FRESH_MS = 150_000
 /** The running members from which `name` streams, or may have to after a change of leader. */
 export function possibleUpstreams(view: ClusterView, name: string): readonly Member[] {
   const [own, leader] = [memberNamed(view, name), lockOwner(view)]
-  // `mayStream` and `mayBePromoted` are false for a member with the tag `nostream` and `nofailover`, respectively.
   if (!own || !mayStream(own)) return []
   const others = view.members.filter((one) => one.name !== name && one.data.state === 'running')
   // A cascading replica keeps its upstream through a change of leader, so the other members need not admit it.

@@ -21,7 +21,7 @@ export const Handover = s.lazy(() =>
     because: v.picklist(['switchover', 'shutdown', 'restart', 'upgrade']),
     /** How long the primary waits for the poolers at most. */
     limitMs: s.positiveCount,
-    /** The time since the handover was announced. Older agents leave it out, and its growth does not change `RoutingState.seq`. */
+    /** The time since the handover was announced. Its growth does not change `RoutingState.seq`. */
     ageMs: s.orAbsent(s.positiveCount),
   }),
 )
@@ -43,9 +43,9 @@ export const RoutingState = s.lazy(() =>
      * unrelated to the epochs of fast failover.
      */
     epoch: s.or(s.count, 0),
-    /** `recovered_at` of the member's configuration. A member with a lower value was left out of a `matriarchctl recover`. Absent before 5.1. */
+    /** `recovered_at` of the member's configuration. A member with a lower value was left out of a `matriarchctl recover`. */
     recoveredAt: s.orAbsent(s.number),
-    /** The member's cluster is a standby cluster, or stays closed because its partner site was promoted, or may have been. Absent before 5.3. */
+    /** The member's cluster is a standby cluster, or stays closed because its partner site was promoted, or may have been. */
     yieldsToPartner: s.mark,
     /** A member reports only on its own server. */
     server: v.picklist(['writable', 'standby', 'away']),
@@ -96,13 +96,12 @@ export function isRouterName(name: string): boolean {
   return /^[\w.:-]{1,64}$/.test(name)
 }
 
-/** Builds the JSON body of `GET /routing`. That body is the "routing picture", the form in which a `RoutingState` is sent. */
-export function printRoutingPicture({ handover, ...routing }: RoutingState): JsonObject {
+export function printRoutingState({ handover, ...routing }: RoutingState): JsonObject {
   return s.print(RoutingState, { ...routing, handover: handover && { ageMs: 0, ...handover } })
 }
 
 /** Reads `null` if the value is not the answer of a Matriarch member, in which case none of it is used. */
-export const parseRoutingPicture = s.reader(RoutingState)
+export const parseRoutingState = s.reader(RoutingState)
 
 export const printHoldAnswer = s.printer(HoldAnswer)
 

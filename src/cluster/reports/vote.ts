@@ -77,7 +77,6 @@ export function voteOf(
     walEnd: isIncomplete === false ? provenWalEnd(standby, proof) : null,
     isIncomplete: isIncomplete === true,
     follows: view && followedLeader(standby, view),
-    // A proof counts only for the `run` of the server in which it was made, which a restart or a backend crash ends.
     ...(proof?.replayed && proof.run === runOf(standby) ? { replayed: proof.replayed } : {}),
     ...(heardTimeline ? { heardTimeline } : {}),
     ...(promotionFailed ? { promotionFailed } : {}),

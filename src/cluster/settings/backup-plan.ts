@@ -1,9 +1,8 @@
 /*
- * Declares and parses the section `backup` of the dynamic configuration: the tool, the schedules and the retention. In the table of settings,
- * `meaning` and `otherwise` (the default, in words) go into the manual, and `instead` says what applies if a value is invalid.
+ * Declares and parses the section `backup` of the dynamic configuration: the tool, the schedules and the retention.
  */
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
-import { epochMs, parseTimestamp } from '../text/timestamp.ts'
+import { parseEpochMs } from '../text/timestamp.ts'
 import { isTruthy, parseInteger, textForm } from '../text/values.ts'
 import { type Cron, nearestMs, parseCron } from './cron.ts'
 import { BOOLEAN, type Kind, optional, pureTable, setting } from './setting.ts'
@@ -106,8 +105,7 @@ export const TAKE_OVER_FORM = 'a time with its zone, such as 2026-12-17T17:30:00
  * and not a boolean. So if the setting is left in a manifest, a later clone cannot use it to claim a repository that has been written to since then.
  */
 export function parseTakeOver(value: Json | undefined): number | null {
-  const at = typeof value === 'string' && /\d:\d\d/.test(value) ? parseTimestamp(value) : null
-  return at && epochMs(at)
+  return typeof value === 'string' && /\d:\d\d/.test(value) ? parseEpochMs(value) : null
 }
 
 /** pgBackRest refuses more. */

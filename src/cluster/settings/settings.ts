@@ -283,8 +283,8 @@ function explicitStartTimeout(document: JsonObject): number | undefined {
 }
 
 /**
- * Derives the stall timeouts. `given` is `primary_stall_timeout`. A value above 0 and below the minimum becomes the `quick` timeout for a hung disk,
- * and other stalls get the minimum. If it is unset, an explicit `primary_start_timeout` or else the minimum is used, but at least `ttl`.
+ * A `primary_stall_timeout` above 0 and below the minimum applies only to a hung disk, and other stalls get the minimum. If it is unset, an explicit
+ * `primary_start_timeout` or else the minimum is used, but at least `ttl`.
  */
 function stallSettings(
   document: JsonObject,

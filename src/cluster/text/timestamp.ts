@@ -200,9 +200,9 @@ export function epochMs(at: Timestamp): number | null {
   return utc - at.offsetMinutes * 60_000 + at.microsecond / 1000
 }
 
-/** Converts a scheduled time to wall-clock milliseconds; `null` if it has no time zone or cannot be parsed. */
-export function plannedTime(at: string): number | null {
-  const parsed = parseTimestamp(at)
+/** Reads a time as milliseconds since 1970; `null` if it has no time zone or cannot be parsed. */
+export function parseEpochMs(text: string): number | null {
+  const parsed = parseTimestamp(text)
   return parsed && epochMs(parsed)
 }
 
@@ -213,17 +213,19 @@ export function localTimeMs(text: string): number {
 
 /** ISO 8601, `YYYY-MM-DDTHH:MM:SS[.ffffff]+HH:MM`; the offset is left out where none is known. */
 export function printTimestamp(at: Timestamp, separator: 'T' | ' ' = 'T'): string {
-  const two = (n: number): string => String(n).padStart(2, '0')
-  const date = `${String(at.year).padStart(4, '0')}-${two(at.month)}-${two(at.day)}`
+  const date = `${String(at.year).padStart(4, '0')}-${twoDigits(at.month)}-${twoDigits(at.day)}`
   const fraction = at.microsecond === 0 ? '' : `.${String(at.microsecond).padStart(6, '0')}`
-  return `${date}${separator}${two(at.hour)}:${two(at.minute)}:${two(at.second)}${fraction}${printOffset(at.offsetMinutes)}`
+  return `${date}${separator}${twoDigits(at.hour)}:${twoDigits(at.minute)}:${twoDigits(at.second)}${fraction}${printOffset(at.offsetMinutes)}`
+}
+
+function twoDigits(n: number): string {
+  return String(n).padStart(2, '0')
 }
 
 function printOffset(offsetMinutes: number | null): string {
   if (offsetMinutes === null) return ''
   const minutes = Math.abs(offsetMinutes)
-  const two = (n: number): string => String(n).padStart(2, '0')
-  return `${offsetMinutes < 0 ? '-' : '+'}${two(Math.floor(minutes / 60))}:${two(minutes % 60)}`
+  return `${offsetMinutes < 0 ? '-' : '+'}${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`
 }
 
 /** `YYYY-MM-DD HH:MM:SS`, local time (spec ctl.md 6). */

@@ -20,12 +20,10 @@ export function misleadsRewind(target: Ancestry, source: Ancestry): boolean {
   const lastCommon = (firstDifferent < 0 ? own.length : firstDifferent) - 1
   const ends = [target, source].flatMap(({ history }) => history[lastCommon] ?? [])
   if (ends.length === 0 || target.timeline === source.timeline) return false
-  // `fork` is where the two histories really part, and `assumed` where pg_rewind thinks they do. A line has `written`, the LSN in the file, only if a
-  // PITR has moved its real end back to `switchpoint`.
-  const fork = Math.min(...ends.map(({ switchpoint }) => switchpoint))
-  const assumed = Math.min(...ends.map(({ switchpoint, written }) => written ?? switchpoint))
+  const realFork = Math.min(...ends.map(({ switchpoint }) => switchpoint))
+  const assumedFork = Math.min(...ends.map(({ switchpoint, writtenSwitchpoint }) => writtenSwitchpoint ?? switchpoint))
   return (
-    assumed > fork || target.history.some(({ switchpoint, written }) => written !== undefined && fork <= switchpoint)
+    assumedFork > realFork || target.history.some(({ switchpoint, writtenSwitchpoint }) => writtenSwitchpoint !== undefined && realFork <= switchpoint)
   )
 }
 
@@ -36,6 +34,6 @@ function timelinesOf({
 }: Ancestry): readonly { readonly timeline: number; readonly begin: number }[] {
   return [...history, { timeline }].map((leg, i) => ({
     timeline: leg.timeline,
-    begin: history[i - 1]?.written ?? history[i - 1]?.switchpoint ?? 0,
+    begin: history[i - 1]?.writtenSwitchpoint ?? history[i - 1]?.switchpoint ?? 0,
   }))
 }

@@ -2,7 +2,7 @@
  * Each line of a timeline history file ends with the reason for the switch. This file reads from that reason whether the timeline began with a
  * point-in-time recovery (PITR) instead of a failover, and when the restored data went into service.
  */
-import { epochMs, parseTimestamp, printTimestamp, utcTimestamp } from '../text/timestamp.ts'
+import { parseEpochMs, printTimestamp, utcTimestamp } from '../text/timestamp.ts'
 
 /** PostgreSQL records where a recovery stopped, but not when. Matriarch appends this phrase and the time to the reason in the history file. */
 const IN_SERVICE = '; in service since '
@@ -21,11 +21,7 @@ export function withInServiceTime(history: string, nowMs: number): string {
 export function readPitr(reason: string): { readonly forkMs: number | null; readonly sinceMs: number | null } | null {
   const [postgresReason = '', since] = reason.split(IN_SERVICE)
   const found = STOPPED_AT_TARGET.exec(postgresReason)
-  const ms = (text = ''): number | null => {
-    const at = parseTimestamp(text)
-    return at && epochMs(at)
-  }
-  return found || since !== undefined ? { forkMs: ms(found?.[1]), sinceMs: ms(since) } : null
+  return found || since !== undefined ? { forkMs: parseEpochMs(found?.[1] ?? ''), sinceMs: parseEpochMs(since ?? '') } : null
 }
 
 /** Whether this reason from a history file describes a recovery to a target that Matriarch put into service at `atMs` or later. */

@@ -4,16 +4,13 @@
  */
 
 import * as s from '../text/schema.ts'
-import { epochMs, parseTimestamp, printTimestamp, printUtcSeconds, utcTimestamp } from '../text/timestamp.ts'
+import { parseEpochMs, printTimestamp, printUtcSeconds, utcTimestamp } from '../text/timestamp.ts'
 
 /** Milliseconds since 1970, which the document has in ISO 8601. */
 const Moment = s.lazy(() =>
   s.printedBy(
     isoMoment,
-    s.parsed(s.text, (text) => {
-      const at = typeof text === 'string' ? parseTimestamp(text) : null
-      return at && epochMs(at)
-    }),
+    s.parsed(s.text, (text) => (typeof text === 'string' ? parseEpochMs(text) : null)),
   ),
 )
 

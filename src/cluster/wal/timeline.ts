@@ -81,7 +81,7 @@ export interface TimelineSwitch {
   readonly switchpoint: Lsn
   readonly reason: string
   /** The LSN that the history file gives for this line. It is set only if a PITR has moved the end of this timeline back to `switchpoint`. */
-  readonly written?: Lsn
+  readonly writtenSwitchpoint?: Lsn
 }
 
 /** A server's timeline, with the history that led to it. */
@@ -101,7 +101,7 @@ export function withRealEnds(lines: readonly TimelineSwitch[]): TimelineSwitch[]
   // The lowest switchpoint among the lines that come later in the file.
   let least: Lsn | null = null
   const newestFirst = lines.toReversed().map((line) => {
-    if (least !== null && least < line.switchpoint) return { ...line, switchpoint: least, written: line.switchpoint }
+    if (least !== null && least < line.switchpoint) return { ...line, switchpoint: least, writtenSwitchpoint: line.switchpoint }
     least = line.switchpoint
     return line
   })
@@ -110,7 +110,7 @@ export function withRealEnds(lines: readonly TimelineSwitch[]): TimelineSwitch[]
 
 /** The lines as the file has them. They identify a history, and PostgreSQL's own tools go by them. */
 export function asWritten(switches: readonly TimelineSwitch[]): TimelineSwitch[] {
-  return switches.map(({ written, ...line }) => ({ ...line, switchpoint: written ?? line.switchpoint }))
+  return switches.map(({ writtenSwitchpoint, ...line }) => ({ ...line, switchpoint: writtenSwitchpoint ?? line.switchpoint }))
 }
 
 /**

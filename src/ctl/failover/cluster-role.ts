@@ -5,7 +5,7 @@ import { requiredSlots } from '../../cluster/keys/logical-slots.ts'
 import { isSystemIdentifier, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { isOwnSource, OWN_SOURCE_REFUSAL } from '../../cluster/own-source.ts'
 import { isKeptOpen, parsePartnerSite, type ServerAddress } from '../../cluster/partner-site.ts'
-import { backupReminder, promotionMark } from '../../cluster/site-backups.ts'
+import { backupReminder, backupExpectation } from '../../cluster/site-backups.ts'
 import { nextPromotion, sitePromotion } from '../../cluster/site-promotion.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { isObject, parseJson, sectionOf } from '../../cluster/text/json.ts'
@@ -111,9 +111,8 @@ async function patchStandbySection(
   const failed = `Failed to ${action} ${cluster} cluster`
   const member = memberNamed(group.view, leader)
   if (!member) throw new CtlError(`${failed}: the leader ${leader} has no member key`)
-  // A promotion of a site with a partner also sets `partner_site.expect_backups`, unless it is set, so that `status` reports missing backups.
-  const mark = action === 'promote' ? promotionMark(group.view.config?.document ?? {}) : {}
-  const body = { standby_cluster: standbyCluster, ...mark, ...(record && { site_promotion: record }) }
+  const expectation = action === 'promote' ? backupExpectation(group.view.config?.document ?? {}) : {}
+  const body = { standby_cluster: standbyCluster, ...expectation, ...(record && { site_promotion: record }) }
   const call = { method: 'PATCH', endpoint: 'config', body } as const
   let answer = await callMember(session, { name: leader, member }, call)
   // A REST API without a password takes a restore_command only from its own host, which may be another member's.

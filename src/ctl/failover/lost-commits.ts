@@ -4,7 +4,7 @@
  */
 
 import { clusterTimeline } from '../../cluster/keys/history.ts'
-import { lackWords, lastLeaderOf, provenLack, type ReportedEnd, sharedEnd } from '../../cluster/keys/last-leader.ts'
+import { lackWords, lastLeaderOf, provenMissingBytes, type ReportedEnd, sharedEnd } from '../../cluster/keys/last-leader.ts'
 import { type Member, type MemberData, mayBePromoted } from '../../cluster/keys/member.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { type ClusterView, isSystemIdentifier, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
@@ -115,7 +115,7 @@ function missingCommitsText(view: ClusterView, member: Member): string | null {
   const last = lastLeaderOf(view)
   if (lockOwner(view) !== null || last === null || last === member.name || hasEveryCommit(view, member)) return null
   if (memberNamed(view, last)?.data.role === 'uninitialized') return null
-  return `By the positions in the DCS, ${lackWords(last, member.name, provenLack(view, reportedWalEnd(member)))}`
+  return `By the positions in the DCS, ${lackWords(last, member.name, provenMissingBytes(view, reportedWalEnd(member)))}`
 }
 
 /** Whether the member was a synchronous standby of the last leader, or has the WAL up to that leader's shutdown. */
@@ -123,7 +123,7 @@ function hasEveryCommit(view: ClusterView, member: Member): boolean {
   const { sync, status } = view
   const end = reportedWalEnd(member)
   if (sync.leader === lastLeaderOf(view) && sync.quorum === 0 && isVoter(sync, member.name)) return true
-  return status.shutdownLsn !== undefined && end.lsn !== null && provenLack(view, end) === 0
+  return status.shutdownLsn !== undefined && end.lsn !== null && provenMissingBytes(view, end) === 0
 }
 
 function reportedWalEnd({ data }: Member): ReportedEnd {

@@ -1,5 +1,5 @@
 /* Compares the description of `matriarchctl provision` with what a cluster has. This module is pure. */
-import { fields, hostNetwork, hostsIn, rulesIn } from '../../cluster/connections/listed-hosts.ts'
+import { ruleFields, hostNetwork, hostsIn, rulesIn } from '../../cluster/connections/listed-hosts.ts'
 import { otherSiteHosts } from '../../cluster/connections/other-site.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
@@ -37,13 +37,13 @@ export function describedConfig(before: JsonObject, { config, rules }: Descripti
  * ones. The wanted rules get their given order among themselves, and all other rules keep theirs.
  */
 function withRules(dynamic: JsonObject, given: readonly string[]): readonly string[] {
-  const form = (rule: string): string => fields(rule).join(' ')
+  const form = (rule: string): string => ruleFields(rule).join(' ')
   const wanted = [...new Map(given.map((rule) => [form(rule), rule])).values()]
   const isWanted = (rule: string): boolean => wanted.some((one) => form(one) === form(rule))
   const rules = [...rulesIn(dynamic)]
   const indexOf = (rule: string): number => rules.findIndex((one) => form(one) === form(rule))
   const own = [...hostsIn(rules).map(hostNetwork), ...otherSiteHosts(dynamic)]
-  const afterOwn = rules.findLastIndex((rule) => !isWanted(rule) && own.includes(fields(rule)[3] ?? '')) + 1
+  const afterOwn = rules.findLastIndex((rule) => !isWanted(rule) && own.includes(ruleFields(rule)[3] ?? '')) + 1
   let next = afterOwn
   for (const rule of wanted) {
     if (indexOf(rule) < 0) rules.splice(next, 0, rule)

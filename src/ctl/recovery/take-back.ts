@@ -1,7 +1,7 @@
 /** The checks before `raft add` readmits a host that `matriarchctl recover` left out, or that `member remove` removed. */
 
 import { isIP } from 'node:net'
-import { fields, hostNetwork, hostsIn, rulesIn } from '../../cluster/connections/listed-hosts.ts'
+import { ruleFields, hostNetwork, hostsIn, rulesIn } from '../../cluster/connections/listed-hosts.ts'
 import type { HostReport } from '../../cluster/reports/host-report.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseSuccessor } from '../../raft/node/lineage.ts'
@@ -75,7 +75,7 @@ export async function checkAccessRules(session: Session, address: string): Promi
   const listed = hostsIn(rules)
   // A replication rule for anything but a listed host, such as a subnet, may admit this host too.
   const admitsOthers = rules
-    .map(fields)
+    .map(ruleFields)
     .some(
       ([type, database = '', , from]) =>
         type !== 'local' && database.includes('replication') && !listed.some((one) => hostNetwork(one) === from),

@@ -3,7 +3,7 @@ import { mayBePromoted } from '../../cluster/keys/member.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { permanentSlotsKey } from '../../cluster/settings/settings.ts'
-import { promotionMark } from '../../cluster/site-backups.ts'
+import { backupExpectation } from '../../cluster/site-backups.ts'
 import { withoutPromotionKind } from '../../cluster/site-promotion.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import type { Side } from './facts.ts'
@@ -85,7 +85,7 @@ export function addressOfMembers({ view }: Side): Address | null {
 
 /**
  * Makes the target a primary cluster. The part of `standby_cluster` that does not depend on the upstream is saved as `former_standby_cluster`, for a
- * swap back. `promotionMark` makes `status` expect backups of this site from now on. `shutdown` is the source's shutdown checkpoint.
+ * swap back. `backupExpectation` makes `status` expect backups of this site from now on. `shutdown` is the source's shutdown checkpoint.
  * The new primary records the promotion when the swap is over.
  */
 export function promotedTarget({ document }: Side, swap: ClusterSwap, shutdown: ClusterSwap['shutdown']): JsonObject {
@@ -93,7 +93,7 @@ export function promotedTarget({ document }: Side, swap: ClusterSwap, shutdown: 
   const kept = without(isObject(section) ? section : {}, 'host', 'port', 'primary_slot_name', 'rejoined', 'upgraded')
   const former = Object.keys(kept).length > 0 ? { former_standby_cluster: kept } : {}
   return withClusterSwap(
-    { ...without(withoutPromotionKind(document), 'standby_cluster'), ...former, ...promotionMark(document) },
+    { ...without(withoutPromotionKind(document), 'standby_cluster'), ...former, ...backupExpectation(document) },
     { ...swap, phase: 'promoted', shutdown },
   )
 }

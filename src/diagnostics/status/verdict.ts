@@ -5,7 +5,7 @@ import { reportedWording } from '../../cluster/reports/member-problem.ts'
 import { writeStall } from '../../cluster/reports/progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { namesText, spanText } from '../../cluster/text/quantities.ts'
-import { epochMs, parseTimestamp } from '../../cluster/text/timestamp.ts'
+import { parseEpochMs } from '../../cluster/text/timestamp.ts'
 import {
   type AnsweringMember,
   answeringMembers,
@@ -237,7 +237,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   ),
   leaderRule('the leader takes writes', ({ name }, { view, at }) => {
     const last = view.history?.records?.at(-1)
-    const since = last?.leader === name && last.at !== null ? timestampMs(last.at) : null
+    const since = last?.leader === name && last.at !== null ? parseEpochMs(last.at) : null
     return say(
       'writable',
       since === null || since > at ? `${name} leads.` : `${name} leads, for ${spanText(at - since)}.`,
@@ -443,9 +443,4 @@ function afterLockExpiryText(facts: ClusterFacts, silentForMs: number | null): s
   const maxWaitMs = Math.max(0, settings.ttlMs - (silentForMs ?? 0))
   const when = maxWaitMs === 0 ? 'at any moment' : `within ${spanText(maxWaitMs)}`
   return `Its leader lock ends ${when} unless it comes back. Then ${namesText(next, 'or')} takes over by itself.`
-}
-
-function timestampMs(text: string): number | null {
-  const at = parseTimestamp(text)
-  return at && epochMs(at)
 }

@@ -3,7 +3,7 @@
  * without asking the primary, which keeps the key up to date from its own history file.
  */
 import { clusterTimeline, type HistoryRecord, withSkippedTimelines } from '../../cluster/keys/history.ts'
-import { plannedTime } from '../../cluster/text/timestamp.ts'
+import { parseEpochMs } from '../../cluster/text/timestamp.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { observeServer, type ServerScope } from '../local-server.ts'
 import { type Cycle, withDcsBudget } from '../world.ts'
@@ -57,6 +57,6 @@ export async function maintainHistory(
   const { maxTimelinesHistory } = c.settings
   const kept = maxTimelinesHistory > 0 ? records.slice(-maxTimelinesHistory) : records
   const written = await withDcsBudget(c, (budget) => c.dcs.writeHistory(kept, budget))
-  const isRecent = Math.abs(c.clock.wallMs() - (plannedTime(local.modifiedAt) ?? 0)) < c.settings.ttlMs
+  const isRecent = Math.abs(c.clock.wallMs() - (parseEpochMs(local.modifiedAt) ?? 0)) < c.settings.ttlMs
   return written.kind !== 'done' && isRecent ? 'retry' : 'settled'
 }

@@ -5,7 +5,7 @@
  */
 import { actionName, bareAction, type FailoverRequest, titleCase } from '../../cluster/keys/failover-request.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
-import { plannedTime } from '../../cluster/text/timestamp.ts'
+import { parseEpochMs } from '../../cluster/text/timestamp.ts'
 import { parseVersionLimit } from '../../cluster/text/version-limit.ts'
 import type { RestartConditions } from '../memory.ts'
 
@@ -40,7 +40,7 @@ export function judgeOrder(
 ): OrderVerdict {
   if (at !== null && settings.paused) return { kind: 'hold' }
   if (isFulfilled) return { kind: 'drop', because: `another ${what} has taken place meanwhile` }
-  const opens = at === null ? wallMs : plannedTime(at)
+  const opens = at === null ? wallMs : parseEpochMs(at)
   if (opens === null || wallMs > opens + WINDOW_LOOP_WAITS * settings.loopWaitMs)
     return {
       kind: 'expire',

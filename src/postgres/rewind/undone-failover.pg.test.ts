@@ -62,7 +62,7 @@ after(() => herd.removeAll())
 
 test('for a server that missed a failover which a PITR has undone, pg_rewind would choose the wrong fork point, so the agent does not run it', async () => {
   const [first, second] = (await restored.dataDirectory.timelineHistory(timeline(3)))?.switches ?? []
-  assert.ok(first?.written && second && first.written > second.switchpoint, 'the positions of the file fall')
+  assert.ok(first?.writtenSwitchpoint && second && first.writtenSwitchpoint > second.switchpoint, 'the positions of the file fall')
   assert.equal(first.switchpoint, second.switchpoint)
   const { username, password } = restored.config().postgresql.superuser
   const source = `host=127.0.0.1 port=${restored.port} dbname=postgres user=${username} password='${password}'`

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogBook, systemClock } from '../../../test/support/real.ts'
-import { printRoutingPicture, type RoutingState } from '../../cluster/reports/routing.ts'
+import { printRoutingState, type RoutingState } from '../../cluster/reports/routing.ts'
 import type { HttpClient } from '../../http/client.ts'
 import { MemberListener } from './listener.ts'
 
@@ -19,7 +19,7 @@ const ROUTING: RoutingState = {
   members: {},
   handover: null,
 }
-const PICTURE = { status: 200, body: JSON.stringify(printRoutingPicture(ROUTING)) }
+const PICTURE = { status: 200, body: JSON.stringify(printRoutingState(ROUTING)) }
 /** What an older agent answers at `/routing-status`, because it treats every unknown path as a health check. */
 const OF_OLDER_AGENT = { status: 503, body: '{"state": "running"}' }
 

@@ -1,7 +1,7 @@
 import {
   type Arrival,
   type HoldAnswer,
-  parseRoutingPicture,
+  parseRoutingState,
   printHoldAnswer,
   type RoutingState,
 } from '../../cluster/reports/routing.ts'
@@ -190,7 +190,7 @@ export class MemberListener {
   /** Returns the member's state, or `null` if the request has failed or the answer is not that of a member of this cluster. */
   #parseAnswer(answer: HttpResponse | HttpFailure): RoutingState | null {
     if (answer.kind !== 'response' || answer.status !== 200) return null
-    const picture = parseRoutingPicture(parseJson(answer.body))
+    const picture = parseRoutingState(parseJson(answer.body))
     const { scope } = this.#parts
     return picture && (scope === null || picture.scope === scope) ? picture : null
   }

@@ -5,8 +5,8 @@ import { isNoloadbalance } from '../../cluster/keys/tags.ts'
 import { readStatusDocument } from '../../cluster/reports/member-status.ts'
 import {
   type Handover,
-  parseRoutingPicture,
-  printRoutingPicture,
+  parseRoutingState,
+  printRoutingState,
   type RoutingState,
   type ServerSeen,
 } from '../../cluster/reports/routing.ts'
@@ -104,5 +104,5 @@ export function routingDocumentOf(
     handover,
   }
   // The addresses end up in a pooler's configuration, so they pass the same validation as those from Matriarch.
-  return parseRoutingPicture(printRoutingPicture(picture))
+  return parseRoutingState(printRoutingState(picture))
 }

@@ -114,13 +114,8 @@ async function submit(
   const { world } = stage
   const { agent, clock } = leader
   const from = action === 'switchover' ? leader.name : null
-  const raw = {
-    leader: from ?? undefined,
-    candidate: candidate ?? undefined,
-    scheduledAt: undefined,
-    gentle: undefined,
-  }
-  if (!agent || checkRequest(action, raw, { paused: false, wallMs: clock.wallMs() }).kind === 'refused') return false
+  const body = { leader: from, candidate }
+  if (!agent || checkRequest(action, body, { paused: false, wallMs: clock.wallMs() }).kind === 'refused') return false
   const scheduledAt = inMs === 0 ? null : new Date(clock.wallMs() + inMs).toISOString()
   const request = { leader: from, candidate, scheduledAt }
   const obstacles: (string | null)[] = scheduledAt ? [null] : []

@@ -1,7 +1,7 @@
 /** Finds out why there is no primary and no member can take over, and which members could lead with what loss. */
 
 import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
-import { lastLeaderOf, provenLack, sharedEnd } from '../../../cluster/keys/last-leader.ts'
+import { lastLeaderOf, provenMissingBytes, sharedEnd } from '../../../cluster/keys/last-leader.ts'
 import { isNofailover } from '../../../cluster/keys/tags.ts'
 import { isSystemIdentifier, lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
 import { type Fallback } from '../../../cluster/problems/concluded/leadership.ts'
@@ -78,7 +78,7 @@ function bestStandby(facts: ClusterFacts): AnsweringMember | undefined {
  * until it has replayed all of its WAL after a start, it has more than it reports.
  */
 function missingWalBytes({ view }: ClusterFacts, { report }: AnsweringMember): number {
-  return provenLack(view, { lsn: report.walEnd, timeline: report.timeline })
+  return provenMissingBytes(view, { lsn: report.walEnd, timeline: report.timeline })
 }
 
 function fallbackOf(facts: ClusterFacts, last: string | null): Fallback {

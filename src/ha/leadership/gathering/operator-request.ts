@@ -3,7 +3,7 @@
  * the request is carried out or refused.
  */
 import { type FailoverRequest, pendingRequest, printFailoverRequest } from '../../../cluster/keys/failover-request.ts'
-import { plannedTime } from '../../../cluster/text/timestamp.ts'
+import { parseEpochMs } from '../../../cluster/text/timestamp.ts'
 import { type Cycle, withDcsBudget } from '../../world.ts'
 
 const NO_REQUEST = { leader: null, candidate: null, scheduledAt: null }
@@ -15,7 +15,7 @@ const NO_REQUEST = { leader: null, candidate: null, scheduledAt: null }
 export function requestInForce(c: Pick<Cycle, 'view' | 'settings' | 'clock'>): FailoverRequest | null {
   const request = pendingRequest(c.view.failover)
   if (!request || request.scheduledAt === null) return request
-  const plannedMs = c.settings.paused ? null : plannedTime(request.scheduledAt)
+  const plannedMs = c.settings.paused ? null : parseEpochMs(request.scheduledAt)
   return plannedMs !== null && plannedMs <= c.clock.wallMs() ? request : null
 }
 
