@@ -1,7 +1,7 @@
 import type { Span } from '../diagnostics/incidents/lanes.ts'
 import { incidentTitle } from '../diagnostics/incidents/print.ts'
-import { lastMajorIncident } from '../diagnostics/incidents/stories.ts'
-import type { Incident } from '../diagnostics/incidents/story.ts'
+import { lastMajorIncident } from '../diagnostics/incidents/find-incidents.ts'
+import type { Incident } from '../diagnostics/incidents/incident.ts'
 import { spanAround } from '../diagnostics/incidents/time-axis.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import { type Model, updateModel, type Zoom } from './model.ts'
@@ -23,16 +23,15 @@ const BUTTONS_MAX = 4
 export function History({ model, state }: { readonly model: Model; readonly state: ClusterState }) {
   const zoom = model.zoom ?? firstZoom(model, state)
   const span = 'lastMs' in zoom ? { from: state.at - zoom.lastMs, until: state.at } : zoomedSpan(zoom, model, state)
-  // A story is one event that the members' journals tell of. The incidents among them are numbered, for the buttons and the marks on the axis.
-  const incidents = model.stories.filter(isIncident).map((story, i) => ({ story, number: i + 1 }))
-  const shown = incidents.filter(({ story }) => overlaps(story, span))
+  const numbered = model.incidents.filter(getsMark).map((incident, i) => ({ incident, number: i + 1 }))
+  const shown = numbered.filter(({ incident }) => overlaps(incident, span))
   const scale: Scale = {
     ...span,
     // The model has the pointer's place as a share of the axis, and the scale needs it as a time.
     cursor: model.cursor === null ? null : span.from + model.cursor * (span.until - span.from),
     marks: shown
-      .filter(({ story }) => story.from >= span.from)
-      .map(({ story, number }) => ({ at: story.from, number })),
+      .filter(({ incident }) => incident.from >= span.from)
+      .map(({ incident, number }) => ({ at: incident.from, number })),
   }
   return (
     <section aria-labelledby="history" class="history">
@@ -52,15 +51,15 @@ export function History({ model, state }: { readonly model: Model; readonly stat
         </p>
       </header>
       <p class="incidents">
-        {(shown.length > 0 ? shown : incidents).slice(-BUTTONS_MAX).map(({ story, number }) => (
+        {(shown.length > 0 ? shown : numbered).slice(-BUTTONS_MAX).map(({ incident, number }) => (
           <button
             key={number}
             type="button"
             title="Zoom to this incident"
-            aria-pressed={'from' in zoom && zoom.from === story.from}
-            onClick={() => zoomTo(story)}
+            aria-pressed={'from' in zoom && zoom.from === incident.from}
+            onClick={() => zoomTo(incident)}
           >
-            <span class="number">{number}</span> {incidentTitle(story).replace(/\d{4}-\d\d-\d\d /, '')}
+            <span class="number">{number}</span> {incidentTitle(incident).replace(/\d{4}-\d\d-\d\d /, '')}
           </button>
         ))}
       </p>
@@ -71,24 +70,23 @@ export function History({ model, state }: { readonly model: Model; readonly stat
   )
 }
 
-function isIncident({ kind }: Incident): boolean {
+function getsMark({ kind }: Incident): boolean {
   return !['start', 'refusal', 'pause', 'resume'].includes(kind)
 }
 
 /** Chooses the initial time range. It is the last hour, or less if a shorter range includes the last incident or nothing older is known. */
-function firstZoom({ stories, lanes }: Model, { at, settings }: ClusterState): Zoom {
-  const last = lastMajorIncident(stories)
+function firstZoom({ incidents, lanes }: Model, { at, settings }: ClusterState): Zoom {
+  const last = lastMajorIncident(incidents)
   const agoMs = last ? at - spanAround(last, settings.ttlMs).from : Number.POSITIVE_INFINITY
-  // `lanes` has each member's roles over time, so its earliest entry shows how far back anything is known.
   const knownMs = at - Math.min(at, ...[...lanes.values()].map((lane) => lane[0]?.from ?? at))
   const { ms } = RANGES.slice(0, 2).find((range) => range.ms >= agoMs) ?? RANGES[2]
   return { lastMs: Math.min(ms, Math.max(knownMs, 60_000)) }
 }
 
 /** Returns the time range that is shown for an incident. The range grows while the incident is still going on. */
-function zoomedSpan(incident: Span, { stories }: Model, { at, settings }: ClusterState): Span {
-  const { from, until } = spanAround(stories.find((one) => one.from === incident.from) ?? incident, settings.ttlMs)
-  return { from, until: Math.max(incident.until, Math.min(until, at)) }
+function zoomedSpan(zoom: Span, { incidents }: Model, { at, settings }: ClusterState): Span {
+  const { from, until } = spanAround(incidents.find((one) => one.from === zoom.from) ?? zoom, settings.ttlMs)
+  return { from, until: Math.max(zoom.until, Math.min(until, at)) }
 }
 
 function show(zoom: Zoom): void {

@@ -2,7 +2,7 @@ import { parseJson } from '../cluster/text/json.ts'
 import * as s from '../cluster/text/schema.ts'
 import { type MemberJournal, mergedEvents } from '../diagnostics/incidents/events.ts'
 import { laneOf } from '../diagnostics/incidents/lanes.ts'
-import { findIncidents } from '../diagnostics/incidents/stories.ts'
+import { findIncidents } from '../diagnostics/incidents/find-incidents.ts'
 import { parseRecord } from '../ports/journal-records.ts'
 import { ask } from './ask.ts'
 import { currentModel, updateModel } from './model.ts'
@@ -24,7 +24,7 @@ let lastSummary = ''
 let isReading = false
 
 /**
- * Reads the members' journals, from which the page builds the incidents (stories) and each member's roles over time (lanes). It does so when
+ * Reads the members' journals, from which the page builds the incidents and each member's roles over time (lanes). It does so when
  * the cluster has changed, and otherwise once a minute. It has no timer of its own.
  */
 export async function followJournals(): Promise<void> {
@@ -42,9 +42,9 @@ export async function followJournals(): Promise<void> {
   readAt = Date.now()
   isReading = false
   const events = mergedEvents(journals)
-  const stories = findIncidents(events).filter(({ until }) => until >= sinceMs)
+  const incidents = findIncidents(events).filter(({ until }) => until >= sinceMs)
   const lanes = new Map(journals.map((journal) => [journal.member, laneOf(journal, events)]))
-  updateModel({ stories, events, lanes })
+  updateModel({ incidents, events, lanes })
 }
 
 async function journalOf(member: string, sinceMs: number): Promise<MemberJournal> {

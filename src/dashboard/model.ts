@@ -1,6 +1,6 @@
 import type { JournalEvent } from '../diagnostics/incidents/events.ts'
 import type { RolePeriod, Span } from '../diagnostics/incidents/lanes.ts'
-import type { Incident } from '../diagnostics/incidents/story.ts'
+import type { Incident } from '../diagnostics/incidents/incident.ts'
 import type { Action } from '../diagnostics/status/advice/actions.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import type { Histories } from '../diagnostics/status/views/wal-series.ts'
@@ -20,7 +20,7 @@ export interface Model {
   /** The user name of the last sign-in, if the member has refused it. */
   readonly refusedUser: string | null
   /** The incidents that the members' journals show. */
-  readonly stories: readonly Incident[]
+  readonly incidents: readonly Incident[]
   readonly events: readonly JournalEvent[]
   /** Holds the roles over time of the members whose journals were read. */
   readonly lanes: ReadonlyMap<string, readonly RolePeriod[]>
@@ -67,7 +67,7 @@ let model: Model = {
   access: 'open',
   areDetailsHidden: false,
   refusedUser: null,
-  stories: [],
+  incidents: [],
   events: [],
   lanes: new Map(),
   histories: new Map(),

@@ -6,8 +6,8 @@
 import { spanText } from '../cluster/text/quantities.ts'
 import { incidentText, incidentTitle } from '../diagnostics/incidents/print.ts'
 import { reasonWords } from '../diagnostics/incidents/reasons.ts'
-import { hasLeaderChangedSince, lastMajorIncident, leaderChangedText } from '../diagnostics/incidents/stories.ts'
-import type { Incident } from '../diagnostics/incidents/story.ts'
+import { hasLeaderChangedSince, lastMajorIncident, leaderChangedText } from '../diagnostics/incidents/find-incidents.ts'
+import type { Incident } from '../diagnostics/incidents/incident.ts'
 import { otherLosses } from '../diagnostics/status/forecast/takeover-cell.ts'
 import { byUrgency, type Item, isOutage, itemsOf } from '../diagnostics/status/problems/items.ts'
 import { databaseLine } from '../diagnostics/status/reading/database.ts'
@@ -183,13 +183,13 @@ function ToDo({ state }: { readonly state: ClusterState }) {
   )
 }
 
-function LastIncident({ model: { stories, copied, state } }: { readonly model: Model }) {
-  const last = lastMajorIncident(stories)
+function LastIncident({ model: { incidents, copied, state } }: { readonly model: Model }) {
+  const last = lastMajorIncident(incidents)
   if (!last || !state) return null
-  // An incident that is still going on is not in `stories` yet, so during an outage `last` is an earlier incident.
+  // An incident that is still going on is not in `incidents` yet, so during an outage `last` is an earlier incident.
   const { canWrite } = VERDICTS[state.verdict.code]
-  const others = stories
-    .filter((story) => story !== last)
+  const others = incidents
+    .filter((incident) => incident !== last)
     .toReversed()
     .slice(0, 20)
   return (
@@ -201,7 +201,7 @@ function LastIncident({ model: { stories, copied, state } }: { readonly model: M
         {reasonWords(last)}
       </p>
       {hasLeaderChangedSince(last, state.lockOwner) && <p>{leaderChangedText(state.lockOwner)}</p>}
-      <IncidentDetails story={last} title="Details" />
+      <IncidentDetails incident={last} title="Details" />
       <button type="button" onClick={() => void copy(chatText(state, last))}>
         Copy summary
       </button>{' '}
@@ -209,8 +209,8 @@ function LastIncident({ model: { stories, copied, state } }: { readonly model: M
       {others.length > 0 && (
         <details>
           <summary>{others.length} more in the last 24 hours</summary>
-          {others.map((story) => (
-            <IncidentDetails key={`${story.from} ${story.subject}`} story={story} title={incidentTitle(story)} />
+          {others.map((incident) => (
+            <IncidentDetails key={`${incident.from} ${incident.subject}`} incident={incident} title={incidentTitle(incident)} />
           ))}
         </details>
       )}
@@ -218,20 +218,20 @@ function LastIncident({ model: { stories, copied, state } }: { readonly model: M
   )
 }
 
-function IncidentDetails({ story, title }: { readonly story: Incident; readonly title: string }) {
+function IncidentDetails({ incident, title }: { readonly incident: Incident; readonly title: string }) {
   return (
     <details>
       <summary>{title}</summary>
-      <pre tabIndex={0}>{incidentText(story)}</pre>
-      <a href="#history" onClick={() => zoomTo(story)}>
+      <pre tabIndex={0}>{incidentText(incident)}</pre>
+      <a href="#history" onClick={() => zoomTo(incident)}>
         Show on the timeline
       </a>
     </details>
   )
 }
 
-function chatText({ scope, verdict }: ClusterState, story: Incident): string {
-  return `${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}\n${incidentTitle(story)}\n${reasonWords(story)}`
+function chatText({ scope, verdict }: ClusterState, incident: Incident): string {
+  return `${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}\n${incidentTitle(incident)}\n${reasonWords(incident)}`
 }
 
 /** Browsers offer the clipboard API only to HTTPS pages, so there is a fallback. */

@@ -1,5 +1,4 @@
-// The dashboard's chart of the members' roles over time. Each member has a lane, which is a row of stretches: periods in which it had one role
-// (`part`).
+// The dashboard's chart of the members' roles over time, with a lane for each member.
 
 import { inferredLane, laneUntil, type RolePeriod } from '../diagnostics/incidents/lanes.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
@@ -9,7 +8,7 @@ import type { Model } from './model.ts'
 import { Axis, Canvas, overlaps, percentAt, type Scale } from './scale.tsx'
 
 /** Each role has its own bar height or pattern, so that it can be told apart without colour. Heights are percent of a member's row. */
-const ROLE_BARS: Readonly<Record<RolePeriod['part'], { readonly word: string; readonly height: number }>> = {
+const ROLE_BARS: Readonly<Record<RolePeriod['role'], { readonly word: string; readonly height: number }>> = {
   leads: { word: 'leader', height: 76 },
   follows: { word: 'replica', height: 24 },
   busy: { word: 'in transition', height: 50 },
@@ -24,12 +23,12 @@ export function Timeline(props: { readonly model: Model; readonly state: Cluster
       <figcaption>
         <h3>Roles</h3>
         <ul class="legend">
-          {(['leads', 'follows', 'busy', 'down'] as const).map((part) => (
-            <li key={part}>
+          {(['leads', 'follows', 'busy', 'down'] as const).map((role) => (
+            <li key={role}>
               <svg aria-hidden="true">
-                <Bar part={part} left={0} right={100} />
+                <Bar role={role} left={0} right={100} />
               </svg>
-              {ROLE_BARS[part].word}
+              {ROLE_BARS[role].word}
             </li>
           ))}
         </ul>
@@ -74,7 +73,7 @@ function Lane(props: { readonly name: string; readonly lane: readonly RolePeriod
   const { name, lane, scale } = props
   const shown = lane.filter((one) => overlaps(one, scale))
   // The label for screen readers names only the last six periods.
-  const words = shown.slice(-6).map(stretchText).join(', ')
+  const words = shown.slice(-6).map(periodText).join(', ')
   return (
     <>
       <b class="name" title={name}>
@@ -84,10 +83,10 @@ function Lane(props: { readonly name: string; readonly lane: readonly RolePeriod
         {shown.map((one, i) => (
           <Bar
             key={i}
-            part={one.part}
+            role={one.role}
             left={percentAt(scale, one.from)}
             right={percentAt(scale, one.until)}
-            title={stretchText(one)}
+            title={periodText(one)}
           />
         ))}
       </Canvas>
@@ -96,23 +95,23 @@ function Lane(props: { readonly name: string; readonly lane: readonly RolePeriod
 }
 
 function Bar(props: {
-  readonly part: RolePeriod['part']
+  readonly role: RolePeriod['role']
   readonly left: number
   readonly right: number
   readonly title?: string
 }) {
-  const { part, left, right, title } = props
-  const { height } = ROLE_BARS[part]
+  const { role, left, right, title } = props
+  const { height } = ROLE_BARS[role]
   // A bar is clipped just outside the chart, and keeps a minimum width so that a short period stays visible. All values are in percent.
   const x = Math.max(-1, left)
   const width = Math.max(0.2, Math.min(101, right) - x)
   return (
-    <rect class={part} x={`${x}%`} width={`${width}%`} y={`${(100 - height) / 2}%`} height={`${height}%`}>
+    <rect class={role} x={`${x}%`} width={`${width}%`} y={`${(100 - height) / 2}%`} height={`${height}%`}>
       {title && <title>{title}</title>}
     </rect>
   )
 }
 
-function stretchText({ part, from, until }: RolePeriod): string {
-  return `${ROLE_BARS[part].word} ${clock(from)} to ${clock(until)}`
+function periodText({ role, from, until }: RolePeriod): string {
+  return `${ROLE_BARS[role].word} ${clock(from)} to ${clock(until)}`
 }

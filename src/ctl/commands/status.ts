@@ -4,8 +4,8 @@ import { describe, found, unknownCircumstances } from '../../cluster/problems/ta
 import type { Problem } from '../../cluster/reports/problem.ts'
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
 import { incidentDocument } from '../../diagnostics/incidents/print.ts'
-import { findIncidents, isRefusalToLead, lastMajorIncident } from '../../diagnostics/incidents/stories.ts'
-import type { Incident } from '../../diagnostics/incidents/story.ts'
+import { findIncidents, isRefusalToLead, lastMajorIncident } from '../../diagnostics/incidents/find-incidents.ts'
+import type { Incident } from '../../diagnostics/incidents/incident.ts'
 import { EXIT, exitCode } from '../../diagnostics/status/exit-code.ts'
 import {
   isAboutDivergedCommits,

@@ -10,8 +10,8 @@ import {
   hasLeaderChangedSince,
   lastMajorIncident,
   leaderChangedText,
-} from '../../diagnostics/incidents/stories.ts'
-import type { Incident } from '../../diagnostics/incidents/story.ts'
+} from '../../diagnostics/incidents/find-incidents.ts'
+import type { Incident } from '../../diagnostics/incidents/incident.ts'
 import { failoverWords } from '../../diagnostics/status/problems/stalls.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
 import { noDcsAccessField, noDcsAccessNotice } from '../application-host/router-file.ts'

@@ -3,7 +3,7 @@
  * `--max-lost`.
  */
 
-import type { StoryTime } from '../../diagnostics/incidents/reasons.ts'
+import type { Phase } from '../../diagnostics/incidents/durations.ts'
 import type { Forecast } from '../../diagnostics/status/reading/read-state.ts'
 import type { Findings, Outage } from './checker.ts'
 import type { DrillEvent } from './record.ts'
@@ -22,7 +22,7 @@ export interface Limits {
 export interface Takeover {
   readonly wasRequested: boolean
   readonly why: string
-  readonly phases: readonly StoryTime[]
+  readonly phases: readonly Phase[]
 }
 
 /** The part of the report that says how the drill ran, as opposed to what its clients measured. */

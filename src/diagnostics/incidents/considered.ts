@@ -1,12 +1,9 @@
 import { isStep, textOf } from './events.ts'
-import { isLockTaking } from './leader-changes.ts'
+import { isLockAcquisition } from './lock-events.ts'
 import { candidateVerdictText } from './step-words.ts'
-import type { Incident } from './story.ts'
+import type { Incident } from './incident.ts'
 
-/*
- * Tells for `matriarchctl why` how the members judged each candidate in an election. A `Incident` is one incident. In a change of leader, its `anchor`
- * is the event in which the lock was acquired, and `leaders` names the leaders before and after.
- */
+/* Tells for `matriarchctl why` how the members judged each candidate in an election. */
 
 /** The verdict of the member `by` on a candidate for the leader lock. */
 export interface Considered {
@@ -21,7 +18,7 @@ export interface Considered {
 /** Returns the last verdict on each candidate that was considered during an incident. */
 export function consideredIn({ events, leaders, anchor }: Incident): readonly Considered[] {
   const found = new Map<string, Considered>()
-  const decidedAt = leaders && isLockTaking(anchor) ? anchor.at : Number.POSITIVE_INFINITY
+  const decidedAt = leaders && isLockAcquisition(anchor) ? anchor.at : Number.POSITIVE_INFINITY
   // The former and the new leader made the choice, so only their verdicts are shown. If neither recorded one, all verdicts are shown.
   const judges = events.filter(({ kind }) => kind === 'considered').map(({ member }) => member)
   const judgingLeaders = [leaders?.before, leaders?.after].filter(

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { CycleRecord } from '../../ports/journal.ts'
 import { costLines, withComparedWal } from './cost.ts'
 import { mergedEvents } from './events.ts'
-import { findIncidents } from './stories.ts'
+import { findIncidents } from './find-incidents.ts'
 
 type Step = readonly [second: number, kind: string, what: string, detail?: object]
 

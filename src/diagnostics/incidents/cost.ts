@@ -5,11 +5,10 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { divergedWalIn } from './diverged-commits.ts'
 import { isStep, type JournalEvent, numberOf } from './events.ts'
-import { isLockLoss, isLockTaking } from './leader-changes.ts'
-import { isLeading } from './outages.ts'
-import { endOfPromotion, isPromotion, storyTimes } from './reasons.ts'
+import { isLockAcquisition, isLockLoss, isPromotion, isLeading } from './lock-events.ts'
+import { endOfPromotion, incidentDurations } from './durations.ts'
 import { duration } from './step-words.ts'
-import type { Incident } from './story.ts'
+import type { Incident } from './incident.ts'
 
 /** Marks each incident after which the former primary's own journal shows what became of its WAL. */
 export function withComparedWal(incidents: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
@@ -37,7 +36,7 @@ const isDivergence = (event: JournalEvent): boolean =>
   isStep(event, 'decided', 'history diverged') || isStep(event, 'did', 'throw away WAL')
 
 const endsEvidence = (event: JournalEvent): boolean =>
-  isStep(event, 'did', 'pg_rewind') || isStep(event, 'did', 'clone') || isLockTaking(event)
+  isStep(event, 'did', 'pg_rewind') || isStep(event, 'did', 'clone') || isLockAcquisition(event)
 
 function isPrefix(event: JournalEvent): boolean {
   return isStep(event, 'decided', 'history is a prefix of the leader')
@@ -57,7 +56,7 @@ interface Bounds {
 
 function timeWithoutPrimary(incident: Incident): Bounds | null {
   const { events, outage, subject, anchor, leaders, from } = incident
-  const [limit] = storyTimes(incident).filter(({ isLimit }) => isLimit)
+  const [limit] = incidentDurations(incident).filter(({ isLimit }) => isLimit)
   if (outage) return outage.backAt && limit ? { atLeastMs: outage.backAt - outage.startedAt, atMostMs: limit.ms } : null
   const end = endOfPromotion(events)?.at
   if (end === undefined || end < anchor.at) return null

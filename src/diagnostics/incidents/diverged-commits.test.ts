@@ -8,7 +8,7 @@ import { divergedCommits, withHarmlessLossesAsNotes } from '../status/problems/d
 import { readReport } from '../status/reading/report.ts'
 import { lostCommitLines } from './diverged-commits.ts'
 import { mergedEvents } from './events.ts'
-import { findIncidents } from './stories.ts'
+import { findIncidents } from './find-incidents.ts'
 
 const problemOf = (member: string, one: Found): Problem => describe(one, unknownCircumstances('s', member))
 

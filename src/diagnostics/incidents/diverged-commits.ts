@@ -6,11 +6,11 @@ import {
   UNACKNOWLEDGED,
 } from '../../cluster/wal/diverged-wal.ts'
 import { isStep, type JournalEvent } from './events.ts'
-import type { Incident } from './story.ts'
+import type { Incident } from './incident.ts'
 
 /*
  * A former primary may have commits that its successor lacks, and saves that diverged WAL before it is rewound. This file tells `matriarchctl
- * why` which incident (`Incident`) lost them, and whether any client had seen them succeed.
+ * why` which incident lost them, and whether any client had seen them succeed.
  */
 
 /** Different hosts timestamp the commits and the change of leader, and their clocks may differ by this much. */
@@ -18,6 +18,10 @@ const CLOCK_SKEW_MS = 5000
 
 function reportOf(event: JournalEvent): DivergedWal | null {
   return isStep(event, 'did', 'save diverged WAL') ? parseDivergedWal(event.detail) : null
+}
+
+function canLoseCommits({ leaders, kind }: Incident): boolean {
+  return leaders !== null || kind === 'restore'
 }
 
 /** Attaches each report of diverged WAL to the failover that lost the commits. The old primary may write the report days later. */
@@ -28,8 +32,7 @@ export function withDivergedCommits(
   const saves = events.flatMap((event) => {
     const report = reportOf(event)
     if (!report) return []
-    // These incidents can lose commits: a change of leader (`leaders` is set) or a restore. `anchor` is an incident's decisive event.
-    const before = incidents.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= event.at)
+    const before = incidents.filter((one) => canLoseCommits(one) && one.from <= event.at)
     const since = before.filter(({ anchor }) => anchor.at >= (report.last_commit_at ?? 0) - CLOCK_SKEW_MS)
     // The cause is the last incident in which this member lost the lead. A replica has none: for it, the cause is the first change of leader after
     // its last diverged commit, or the latest change if that time is unknown.
@@ -73,7 +76,7 @@ function didCommitsAwaitStandby(save: JournalEvent, report: DivergedWal, events:
  * confirmed, and so can a change of leader whose cause no journal records.
  */
 function wereSuccessorsSynchronous(save: JournalEvent, report: DivergedWal, incidents: readonly Incident[]): boolean {
-  const changes = incidents.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= save.at)
+  const changes = incidents.filter((one) => canLoseCommits(one) && one.from <= save.at)
   // The change by which this member became the leader before its first diverged commit. All later changes are checked.
   const own = changes.findLastIndex(
     ({ leaders, anchor }) => leaders?.after === save.member && anchor.at <= (report.first_commit_at ?? 0),

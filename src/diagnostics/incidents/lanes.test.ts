@@ -11,7 +11,7 @@ function cycles(from: number, until: number, rule: string, ...steps: Omit<TimedE
 }
 
 const text = (lane: readonly RolePeriod[]): string =>
-  lane.map(({ part, from, until }) => `${part} ${Math.round(from / 1000)}-${Math.round(until / 1000)}`).join(', ')
+  lane.map(({ role, from, until }) => `${role} ${Math.round(from / 1000)}-${Math.round(until / 1000)}`).join(', ')
 
 const SUCCESSOR = {
   member: 'n2',

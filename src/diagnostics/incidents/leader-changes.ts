@@ -1,15 +1,13 @@
 import { askerIn } from './asker.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
+import { isLockAcquisition, isLockLoss, loserOf, lastLeaderIn, isStoreSilent, isRelease } from './lock-events.ts'
 import { isHealthyCycleResult, isNotable, roleInCycle, wasFollowing } from './notable.ts'
-import type { Incident, Request } from './story.ts'
+import type { Incident, Request } from './incident.ts'
 
 /*
- * Finds the failovers and switchovers in the members' merged journals, for `matriarchctl why`. Each acquisition of the leader lock is the `anchor` of
- * one incident, which reaches back to its first cause and forward to its consequences. Any journal may be missing or may have lost its end in a
- * crash, so what the other members saw fills in.
- *
- * An acquisition is also called a `taking`. `isStep(event, kind, what)` tests whether an event is a certain journal step. In the step `saw leader`,
- * `detail.from` and `detail.to` are the old and the new owner of the leader key, and `to` is `null` if the key is gone.
+ * Finds the failovers and switchovers in the members' merged journals, for `matriarchctl why`. Each acquisition of the leader lock makes one
+ * incident, which reaches back to its first cause and forward to its consequences. Any journal may be missing or may have lost its end in a crash, so
+ * what the other members saw fills in.
  */
 
 /** Events up to this long after the lock was taken belong to the change of leader, such as the promotion and the replicas' rejoining. */
@@ -31,45 +29,6 @@ interface Acquisition {
   readonly event: JournalEvent
 }
 
-export function isLockTaking(event: JournalEvent): boolean {
-  return (
-    (isStep(event, 'asked', 'acquire lock') || isStep(event, 'asked', 'take lock')) && event.detail.answer === 'done'
-  )
-}
-
-export function isLockLoss(event: JournalEvent): boolean {
-  return isStep(event, 'saw', 'leader') && event.detail.to === null
-}
-
-/** Returns the member that lost the leader key, if the event reports such a loss. */
-export function loserOf(event: JournalEvent): string | null {
-  return isStep(event, 'saw', 'leader') && event.detail.to === null ? textOf(event.detail.from) : null
-}
-
-/**
- * Returns the member that had the leader key last, if the event reports that it no longer has it. An agent journals `last leader` when it may have
- * missed a change of leader, as after its own start.
- */
-function lastLeaderIn(event: JournalEvent): string | null {
-  return isStep(event, 'saw', 'last leader') && event.detail.hasKey !== true
-    ? textOf(event.detail.member)
-    : loserOf(event)
-}
-
-/** Whether the DCS gave no usable answer to a read or to a renewal of the leader lock. */
-export function isStoreSilent(event: JournalEvent): boolean {
-  return (
-    isStep(event, 'saw', 'store unreachable') ||
-    (isStep(event, 'asked', 'renew lock') && event.detail.answer === 'unknown')
-  )
-}
-
-/** Whether the member released the lock, either in a cycle or while its agent shut down. */
-export function isRelease(event: JournalEvent): boolean {
-  if (isStep(event, 'did', 'stop PostgreSQL for shutdown')) return event.detail.releasedEarly === true
-  return isStep(event, 'did', 'delete leader key') && event.detail.outcome === 'done'
-}
-
 /**
  * Returns the events that can have caused an incident. After the successor took the lock, only the cycle in which the former leader
  * released it counts. What the former leader did when it came back is no cause.
@@ -86,7 +45,7 @@ export function causesOf({ events, leaders, anchor }: Incident): readonly Journa
 
 /** Lists the acquisitions by time: those that members journalled themselves, and those that only other members saw. */
 function acquisitionsIn(events: readonly JournalEvent[]): readonly Acquisition[] {
-  const selfReported = events.filter(isLockTaking).map((event) => ({ at: event.at, member: event.member, event }))
+  const selfReported = events.filter(isLockAcquisition).map((event) => ({ at: event.at, member: event.member, event }))
   const seen = events.flatMap((event): Acquisition[] => {
     const member = isStep(event, 'saw', 'leader') ? textOf(event.detail.to) : null
     const isKnown = selfReported.some((one) => one.member === member && Math.abs(one.at - event.at) < CONSEQUENCE_MS)
@@ -117,77 +76,82 @@ function isLeaderFoundAtStart(events: readonly JournalEvent[], sighting: Journal
     (event) =>
       event.member === sighting.member &&
       event.at < sighting.at &&
-      (isStep(event, 'did', 'start agent') || isStep(event, 'saw', 'leader') || isLockTaking(event)),
+      (isStep(event, 'did', 'start agent') || isStep(event, 'saw', 'leader') || isLockAcquisition(event)),
   )
   return preceding !== undefined && isStep(preceding, 'did', 'start agent')
 }
 
-/**
- * Returns an incident for each acquisition of the lock, even by the same member. The first pass finds where each begins: at the request for it, or
- * else at the first fault since the former leader was last healthy. The second finds where it ends: after `CONSEQUENCE_MS`, or when another incident
- * begins.
- */
+/** Returns an incident for each acquisition of the lock, even by the same member. It ends after `CONSEQUENCE_MS`, or when another incident begins. */
 export function leaderChanges(events: readonly JournalEvent[]): Incident[] {
-  const acquisitions = acquisitionsIn(events)
-  const starts = acquisitions.map((taking, i) => {
-    const previous = acquisitions[i - 1] ?? null
-    const before = events.filter(({ at }) => at > (previous?.at ?? -1) && at <= taking.at)
-    const former = formerLeader(before, taking, previous)
-    // A fault from which the former leader had recovered is no cause of this change.
-    const lastHealthy = before.findLast((event) => event.member === former && isHealthyCycleResult(event))
-    const healthyAt = lastHealthy?.at ?? 0
-    // If a crash has erased the end of the former leader's journal, the journal may show that member only as a replica. Its faults as a replica did
-    // not cause this change of leader.
-    const isSeenAsReplica =
-      lastHealthy !== undefined && previous?.member !== former && roleInCycle({ rule: lastHealthy.what }) === 'follows'
-    const possibleCauses = isSeenAsReplica ? before.filter((event) => !isPossibleOnReplica(event)) : before
-    // The new leader journals the switchover or failover request in the cycle in which it takes the lock, so the rest of that cycle is searched too.
-    const { cycle, member } = taking.event
-    const restOfCycle = events.filter(
-      (event) => event.cycle === cycle && event.member === member && event.at > taking.at,
-    )
-    const request = requestIn([...before, ...restOfCycle], taking.member, former)
-    // A bootstrap is not the cause of this change if the DCS has had a leader since, even if no journal shows that leader taking the lock.
-    const leaderSeenAt = before.findLast((event) => isStep(event, 'saw', 'last leader'))?.at ?? 0
-    // The incident's cause is the first fault of the former leader since it was last healthy, or the beginning of a bootstrap (`win initialize`).
-    const cause = possibleCauses.find(
-      (event) =>
-        event.at >= healthyAt &&
-        (isStep(event, 'did', 'win initialize') ? event.at >= leaderSeenAt : isCause(event, former)),
-    )
-    const from = request ? Math.min(request.from, taking.at) : (cause?.at ?? taking.at)
-    return {
-      taking,
-      // `matriarchctl recover` replaces the DCS, so nothing tells who led while the host on which it ran was down or cut off.
-      former: request?.request.isRecovery ? null : former,
-      request: request?.request ?? null,
-      askedBy: request?.askedBy ?? null,
-      from,
-    }
-  })
-  return starts.map(({ taking, former, request, askedBy, from }, i): Incident => {
-    const next = starts[i + 1]
-    const limit = Math.min(taking.at + CONSEQUENCE_MS, next ? next.from - 1 : Number.POSITIVE_INFINITY)
+  const origins = acquisitionsIn(events).map((one, i, all) => originOf(one, all[i - 1] ?? null, events))
+  return origins.map(({ acquisition, former, request, askedBy, from }, i): Incident => {
+    const next = origins[i + 1]
+    const limit = Math.min(acquisition.at + CONSEQUENCE_MS, next ? next.from - 1 : Number.POSITIVE_INFINITY)
     const untilNext = events.filter(({ at }) => at >= from && at <= limit)
-    const other = untilNext.find((event) => event.at > taking.at && beginsOtherIncident(event, taking.member, former))
+    const other = untilNext.find(
+      (event) => event.at > acquisition.at && beginsOtherIncident(event, acquisition.member, former),
+    )
     const within = untilNext.filter((event) => !other || event.at < other.at)
-    const until = Math.max(within.findLast(isNotable)?.at ?? 0, taking.at)
+    const until = Math.max(within.findLast(isNotable)?.at ?? 0, acquisition.at)
     const incidentEvents = within.filter(({ at }) => at <= until)
     const isBootstrap = incidentEvents.some((event) => isStep(event, 'did', 'win initialize'))
     return {
       kind: isBootstrap ? 'bootstrap' : request?.action === 'switchover' ? 'switchover' : 'failover',
       from,
       until,
-      subject: former ?? taking.member,
-      leaders: { before: former, after: taking.member },
-      anchor: taking.event,
+      subject: former ?? acquisition.member,
+      leaders: { before: former, after: acquisition.member },
+      anchor: acquisition.event,
       request,
       askedBy,
-      // None of the events is from the former leader's journal.
-      isFormerSilent: former !== null && !events.some(({ member }) => member === former),
+      isJournalMissing: former !== null && !events.some(({ member }) => member === former),
       events: incidentEvents,
     }
   })
+}
+
+interface Origin extends Pick<Incident, 'request' | 'askedBy' | 'from'> {
+  readonly acquisition: Acquisition
+  readonly former: string | null
+}
+
+/** A change of leader begins at the request for it, or else at its first cause. */
+function originOf(acquisition: Acquisition, previous: Acquisition | null, events: readonly JournalEvent[]): Origin {
+  const before = events.filter(({ at }) => at > (previous?.at ?? -1) && at <= acquisition.at)
+  const former = formerLeader(before, acquisition, previous)
+  // The new leader journals the switchover or failover request in the cycle in which it takes the lock, so the rest of that cycle is searched too.
+  const { cycle, member } = acquisition.event
+  const restOfCycle = events.filter((one) => one.cycle === cycle && one.member === member && one.at > acquisition.at)
+  const asked = requestIn([...before, ...restOfCycle], acquisition.member, former)
+  return {
+    acquisition,
+    // `matriarchctl recover` replaces the DCS, so nothing tells who led while the host on which it ran was down or cut off.
+    former: asked?.request.isRecovery ? null : former,
+    request: asked?.request ?? null,
+    askedBy: asked?.askedBy ?? null,
+    from: Math.min(asked?.from ?? firstCause(before, former, previous)?.at ?? acquisition.at, acquisition.at),
+  }
+}
+
+/** The first fault of the former leader since it was last healthy, or the beginning of a bootstrap. */
+function firstCause(
+  before: readonly JournalEvent[],
+  former: string | null,
+  previous: Acquisition | null,
+): JournalEvent | undefined {
+  const lastHealthy = before.findLast((event) => event.member === former && isHealthyCycleResult(event))
+  // If a crash has erased the end of the former leader's journal, the journal may show that member only as a replica. Its faults as a replica did
+  // not cause this change of leader.
+  const isSeenAsReplica =
+    lastHealthy !== undefined && previous?.member !== former && roleInCycle({ rule: lastHealthy.what }) === 'follows'
+  const possibleCauses = isSeenAsReplica ? before.filter((event) => !isPossibleOnReplica(event)) : before
+  // A bootstrap is not the cause of this change if the DCS has had a leader since, even if no journal shows that leader taking the lock.
+  const leaderSeenAt = before.findLast((event) => isStep(event, 'saw', 'last leader'))?.at ?? 0
+  return possibleCauses.find(
+    (event) =>
+      event.at >= (lastHealthy?.at ?? 0) &&
+      (isStep(event, 'did', 'win initialize') ? event.at >= leaderSeenAt : isCause(event, former)),
+  )
 }
 
 /**

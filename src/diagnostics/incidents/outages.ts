@@ -1,13 +1,11 @@
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { isLockLoss, isLockTaking, isStoreSilent, loserOf } from './leader-changes.ts'
+import { isLockAcquisition, isLockLoss, loserOf, isStoreSilent, isPromotion, isLeading } from './lock-events.ts'
 import { isHealthyCycleResult, isNotable, roleInCycle } from './notable.ts'
-import { isPromotion } from './reasons.ts'
-import type { Incident, IncidentKind } from './story.ts'
+import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 
 /**
  * When all hosts lose power, no journal records a cause: there is only a gap, followed by starts, crashes and an
- * election. This file merges those into one incident (`Incident`) for `matriarchctl why`. An incident's `anchor` is the
- * event that defines it, and an event's `previous` is the cycle that its member had journalled before.
+ * election. This file merges those into one incident for `matriarchctl why`.
  */
 
 /** The kinds of incident that members produce while they come back one by one. */
@@ -37,7 +35,7 @@ function startsAfterSilence(events: readonly JournalEvent[], firstStart: Journal
     (one) =>
       one.member === leader.member &&
       one.at >= leader.at &&
-      (isStep(one, 'saw', 'PostgreSQL is not running') || isHealthyCycleResult(one) || isLockTaking(one)),
+      (isStep(one, 'saw', 'PostgreSQL is not running') || isHealthyCycleResult(one) || isLockAcquisition(one)),
   )
   return firstObservation && isStep(firstObservation, 'saw', 'PostgreSQL is not running') ? starts : []
 }
@@ -56,18 +54,18 @@ function lastLeaderAfter(events: readonly JournalEvent[], start: JournalEvent): 
     if (isStep(event, 'saw', 'last leader')) return textOf(event.detail.member)
     // Agents up to release 5.3 do not journal the step `last leader`, so the last leader is inferred from other steps.
     if (isStep(event, 'saw', 'PostgreSQL is not running') && event.detail.holdsLock === true) return event.member
-    if (isLockLoss(event) || isLockTaking(event)) return loserOf(event)
+    if (isLockLoss(event) || isLockAcquisition(event)) return loserOf(event)
   }
   return null
 }
 
 /** Reports a power cut of all members as one incident, which includes the failover that may have ended it. */
-export function withOutages(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
-  let all = stories
+export function withOutages(incidents: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
+  let all = incidents
   for (const firstStart of events.filter((event) => isStep(event, 'did', 'start agent'))) {
     const starts = startsAfterSilence(events, firstStart)
     if (starts.length === 0) continue
-    // The outage is dated from the last cycle that any member had journalled. It ends when a member leads again (`backAt`).
+    // The outage is dated from the last cycle that any member had journalled. It ends when a member leads again.
     const from = Math.max(...starts.map(({ previous }) => previous?.until ?? 0))
     const leaderBack = events.find(
       (one) => one.at >= firstStart.at && (isPromotion(one) || isLeading(one) || isLedByOther(one, starts)),
@@ -90,14 +88,8 @@ export function withOutages(stories: readonly Incident[], events: readonly Journ
       .sort((one, other) => one.at - other.at)
     const leader = leaderAmong(starts, lastLeaderAfter(events, firstStart)) ?? firstStart
     // If the outage ended with a change of leader, the incident takes over the fields of that change, including its kind.
-    const story: Incident = {
-      kind: 'outage',
-      subject: leader.member,
-      leaders: null,
-      anchor: leader,
-      request: null,
-      askedBy: null,
-      isFormerSilent: false,
+    const incident: Incident = {
+      ...incidentAt('outage', leader),
       ...leaderChange,
       from,
       until: merged.findLast((one) => isNotable(one) && !isStoreSilent(one))?.at ?? firstStart.at,
@@ -109,7 +101,7 @@ export function withOutages(stories: readonly Incident[], events: readonly Journ
         backAt: leaderBack?.at ?? null,
       },
     }
-    all = [...all.filter((one) => !absorbed.includes(one)), story]
+    all = [...all.filter((one) => !absorbed.includes(one)), incident]
   }
   return all
 }
@@ -118,8 +110,4 @@ export function withOutages(stories: readonly Incident[], events: readonly Journ
 function isLedByOther(event: JournalEvent, starts: readonly JournalEvent[]): boolean {
   const leader = isStep(event, 'saw', 'leader') ? textOf(event.detail.to) : null
   return leader !== null && !starts.some(({ member }) => member === leader)
-}
-
-export function isLeading({ kind, what }: JournalEvent): boolean {
-  return kind === 'result' && ['leader-with-lock', 'standby-leader-with-lock'].includes(what)
 }

@@ -1,7 +1,7 @@
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { isLockLoss } from './leader-changes.ts'
+import { isLockLoss } from './lock-events.ts'
 import { stepWords } from './step-words.ts'
-import type { Incident, IncidentKind } from './story.ts'
+import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 
 /*
  * An upgrade or a restore stops PostgreSQL and may take the lock anew, which in the journals looks like a crash or a failover. This file makes
@@ -47,8 +47,8 @@ export function plannedWorkOf(event: JournalEvent): PlannedWork | null {
 }
 
 /** Adds an incident for each step of an upgrade or a restore. That incident replaces any crash or failover for which the step was mistaken. */
-export function withPlannedWork(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
-  let all = stories
+export function withPlannedWork(incidents: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
+  let all = incidents
   for (const anchor of events) {
     const plan = plannedWorkOf(anchor)
     if (!plan) continue
@@ -56,19 +56,13 @@ export function withPlannedWork(stories: readonly Incident[], events: readonly J
     const merged = [...new Set([anchor, ...parts.flatMap((part) => part.events)])].sort(
       (one, other) => one.at - other.at,
     )
-    const story: Incident = {
-      kind: plan.kind,
+    const incident: Incident = {
+      ...incidentAt(plan.kind, anchor),
       from: Math.min(anchor.at, ...parts.map(({ from }) => from)),
       until: Math.max(anchor.at, ...parts.map(({ until }) => until)),
-      subject: anchor.member,
-      leaders: null,
-      anchor,
-      request: null,
-      askedBy: null,
-      isFormerSilent: false,
       events: merged,
     }
-    all = [...all.filter((one) => !parts.includes(one)), story]
+    all = [...all.filter((one) => !parts.includes(one)), incident]
   }
   return all
 }
@@ -78,25 +72,23 @@ export function withPlannedWork(stories: readonly Incident[], events: readonly J
  * down after the step.
  */
 function incidentsCausedByWork(
-  stories: readonly Incident[],
+  incidents: readonly Incident[],
   { at, member }: JournalEvent,
   work: PlannedWork['kind'],
 ): readonly Incident[] {
   const distance = ({ anchor }: Incident): number => Math.abs(anchor.at - at)
-  const near = stories
-    .filter((story) => distance(story) <= AROUND_MS)
+  const near = incidents
+    .filter((incident) => distance(incident) <= AROUND_MS)
     .sort((one, other) => distance(one) - distance(other))
-  // `taking` is the nearest apparent failover to this member. A restore runs on the leader, so for a restore it counts only if the former leader
-  // (`leaders.before`) is unknown or this same member. Otherwise it was a real failover before the restore.
-  const taking = near.find(
+  // A restore runs on the leader, so a change from another known leader was a real failover before the restore.
+  const apparentFailover = near.find(
     ({ kind, leaders }) =>
       kind === 'failover' && leaders?.after === member && (work === 'upgrade' || (leaders.before ?? member) === member),
   )
-  // An apparent crash or restart of this member belongs to the work, unless it begins after the step and shows the end of a primary. An incident's
-  // `anchor` is the event that gives it its kind.
+  // An apparent crash or restart of this member belongs to the work, unless it begins after the step and shows the end of a primary.
   const isStop = ({ kind, subject, from, anchor }: Incident): boolean =>
     subject === member && LOOKS_LIKE.includes(kind) && (from <= at || !isEndOfPrimary(anchor))
-  return near.filter((story) => story === taking || isStop(story))
+  return near.filter((incident) => incident === apparentFailover || isStop(incident))
 }
 
 function isEndOfPrimary(event: JournalEvent): boolean {

@@ -4,19 +4,12 @@ import { printSeconds } from '../../cluster/text/timestamp.ts'
 import { consideredIn } from './considered.ts'
 import { divergedWalIn, lostCommitLines } from './diverged-commits.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import {
-  decidingRule,
-  isCleanHandover,
-  isLockRegainedUnexplained,
-  isRunningPrimaryAdopted,
-  isSiteDemotion,
-  reasonWords,
-  storyTimes,
-} from './reasons.ts'
+import { decidingRule, isCleanHandover, isLockRegainedUnexplained, isRunningPrimaryAdopted, isSiteDemotion, reasonWords } from './reasons.ts'
+import { incidentDurations } from './durations.ts'
 import { duration, stepWords } from './step-words.ts'
-import type { Incident } from './story.ts'
+import type { Incident } from './incident.ts'
 
-/* Prints an incident (`Incident`) for `matriarchctl why`, as text or as JSON. */
+/* Prints an incident for `matriarchctl why`, as text or as JSON. */
 
 const TITLES: Readonly<Record<Incident['kind'], string>> = {
   failover: 'Failover',
@@ -39,16 +32,12 @@ const TITLES: Readonly<Record<Incident['kind'], string>> = {
   resume: 'Resume',
 }
 
-/**
- * Returns the heading: what happened, when, and to which member. `leaders` has the former and the new leader, and is `null` if the leader has not
- * changed. The heading then names `subject`, the member whose role or state has changed. `isSeenLate` means that the incident began at an unknown time
- * before its first event.
- */
+/** Returns the heading: what happened, when, and to which member. */
 export function incidentTitle(incident: Incident): string {
   const { from, leaders, subject, outage } = incident
   // The title of an outage says "after", because the only known time is that of the last journal record, and the members went down later.
   const when = `${outage ? 'after' : incident.isSeenLate ? 'before' : 'at'} ${printSeconds(from)}`
-  // An outage that ended with the same leader, and without `matriarchctl recover` (`isRecovery`), is titled with the members that were down.
+  // An outage that ended with the same leader, and without `matriarchctl recover`, is titled with the members that were down.
   if (outage && !incident.request?.isRecovery && (!leaders || leaders.after === subject))
     return `Outage ${when}: ${namesText(outage.members)}`
   if (isStep(incident.anchor, 'saw', 'pause')) return `${titleOf(incident)} ${when}`
@@ -60,7 +49,7 @@ export function incidentTitle(incident: Incident): string {
   return `${titleOf(incident)} ${when}: ${who}`
 }
 
-/** Special cases have a title of their own, and all others that of their kind. `anchor` is the event that defines the incident. */
+/** Special cases have a title of their own, and all others that of their kind. */
 function titleOf(incident: Incident): string {
   if (incident.request?.isRecovery) return 'Disaster recovery'
   if (incident.outage) return 'Outage and failover'
@@ -116,7 +105,7 @@ export function incidentText(incident: Incident, cost: readonly string[] = []): 
       ({ by, member, words, rule }) =>
         `    ${member} ${words}${rule ? ` [rule ${rule}]` : ''}${by === member ? '' : ` (as ${by} saw it)`}`,
     ),
-    ...storyTimes(incident).map(({ what, ms, isLimit }) => `  ${isLimit ? 'Up to' : 'Took'} ${duration(ms)}: ${what}`),
+    ...incidentDurations(incident).map(({ what, ms, isLimit }) => `  ${isLimit ? 'Up to' : 'Took'} ${duration(ms)}: ${what}`),
     '  Timeline:',
     ...steps(incident).map(({ at, member, text }) => `    ${clockTime(at)}  ${member.padEnd(width)}  ${text}`),
   ]
@@ -137,7 +126,7 @@ export function incidentDocument(incident: Incident): JsonObject {
     asked_by: incident.askedBy,
     rule: decidingRule(incident),
     considered: consideredIn(incident).map((one) => ({ ...one })),
-    took: storyTimes(incident).map((one) => ({ ...one })),
+    took: incidentDurations(incident).map((one) => ({ ...one })),
     timeline: steps(incident).map(({ at, member, text }) => ({ at: new Date(at).toISOString(), member, text })),
   }
 }

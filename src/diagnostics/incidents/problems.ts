@@ -1,11 +1,11 @@
 import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
 import { causesOf } from './leader-changes.ts'
-import type { Incident, IncidentKind } from './story.ts'
+import type { Incident, IncidentKind } from './incident.ts'
 
 /** These problems can cost a member its role or stop its server. */
 const DISABLING: readonly ProblemCode[] = ['raft_storage', 'disk_full', 'data_unusable', 'cannot_start']
-/** The kinds of incident (`Incident`) that `matriarchctl why` explains by such a problem. */
+/** The kinds of incident that `matriarchctl why` explains by such a problem. */
 const EXPLAINABLE_KINDS: readonly IncidentKind[] = ['failover', 'demotion', 'leaderless', 'crash']
 
 /** The texts of the problems with these codes, if the event is a member's list of problems. */
@@ -21,26 +21,26 @@ export function reportedTexts(event: JournalEvent, wanted: readonly ProblemCode[
  * loses its role for it.
  */
 export function withStandingProblems(
-  stories: readonly Incident[],
+  incidents: readonly Incident[],
   events: readonly JournalEvent[],
 ): readonly Incident[] {
-  return stories.map((story) => {
-    if (!EXPLAINABLE_KINDS.includes(story.kind)) return story
+  return incidents.map((incident) => {
+    if (!EXPLAINABLE_KINDS.includes(incident.kind)) return incident
     const last = events.findLast(
       (one) =>
-        one.member === story.subject &&
-        one.at < story.from &&
+        one.member === incident.subject &&
+        one.at < incident.from &&
         (isStep(one, 'saw', 'problems') || isStep(one, 'did', 'start agent')),
     )
-    const isNew = last && reportedTexts(last, DISABLING).length > 0 && !story.events.includes(last)
-    return isNew ? { ...story, events: [last, ...story.events] } : story
+    const isNew = last && reportedTexts(last, DISABLING).length > 0 && !incident.events.includes(last)
+    return isNew ? { ...incident, events: [last, ...incident.events] } : incident
   })
 }
 
 /** Returns a sentence for each disabling problem that the incident's member reported. */
-export function problemWords(story: Incident): readonly string[] {
-  if (!EXPLAINABLE_KINDS.includes(story.kind) || story.request) return []
-  const own = causesOf(story).filter(({ member }) => member === story.subject)
+export function problemWords(incident: Incident): readonly string[] {
+  if (!EXPLAINABLE_KINDS.includes(incident.kind) || incident.request) return []
+  const own = causesOf(incident).filter(({ member }) => member === incident.subject)
   const texts = own.map((event) => reportedTexts(event, DISABLING)).findLast((found) => found.length > 0) ?? []
-  return texts.map((text) => `${story.subject} reported: ${text}.`)
+  return texts.map((text) => `${incident.subject} reported: ${text}.`)
 }

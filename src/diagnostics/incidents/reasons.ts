@@ -1,29 +1,22 @@
+/* Writes the line "Why" of an incident for `matriarchctl why`, from the members' journals. */
 import { namesText } from '../../cluster/text/quantities.ts'
 import { printSeconds } from '../../cluster/text/timestamp.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
-import { causesOf, isLockLoss, isLockTaking, isRelease, isStoreSilent } from './leader-changes.ts'
+import { isLockAcquisition, isLockLoss, isStoreSilent, isRelease, isLossAfterShutdown } from './lock-events.ts'
+import { causesOf } from './leader-changes.ts'
 import { isNotable, wasFollowing } from './notable.ts'
 import { plannedWorkOf } from './planned.ts'
 import { problemWords, reportedTexts } from './problems.ts'
-import { revocationWords } from './revocation.ts'
 import { stallReason } from './stalls.ts'
 import { actionText, fromToPhrase, stepWords } from './step-words.ts'
-import type { Incident, Outage } from './story.ts'
-
-/**
- * Writes the line "Why" of an incident (an `Incident`, named `story` in the code) for `matriarchctl why`, and works out how long its phases took.
- * Both come from the members' journals. The incident's `subject` is the member that it concerns, and its `anchor` is the event that gives it its
- * kind, such as the acquisition of the lock. `from` is the time of its first sign. `leaders` names the leader before and after, if the lock was
- * taken. `isFormerSilent` means that the former leader's journal cannot be read. `request` is the switchover or failover that was asked for, and
- * `outage` is set if all members were down. `causesOf` gives the events that can have caused the incident, which are mainly those up to its anchor.
- */
+import type { Incident, Outage } from './incident.ts'
 
 /** Explains why the incident happened, and what delayed it. */
-export function reasonWords(story: Incident): string {
-  const stall = stallReason(story)
+export function reasonWords(incident: Incident): string {
+  const stall = stallReason(incident)
   // A stall is the whole cause, unless an operator asked for the change. It then follows the request as a second sentence.
-  const cause = stall !== null && !story.request ? [stall] : [firstCause(story), ...(stall === null ? [] : [stall])]
-  return [...new Set([...cause, ...problemWords(story), ...delaySentences(story)])].join(' ')
+  const cause = stall !== null && !incident.request ? [stall] : [firstCause(incident), ...(stall === null ? [] : [stall])]
+  return [...new Set([...cause, ...problemWords(incident), ...delaySentences(incident)])].join(' ')
 }
 
 /** Explains what blocked a stop or a promotion. A shutdown reports each thing that it waits for, and the last one is what delayed it. */
@@ -41,41 +34,41 @@ function delaySentences({ events, subject }: Incident): readonly string[] {
  * these that says anything is used: a revocation by fast failover, the journal of the former leader or the subject, and what other members saw. The
  * text says "may" if the journal that would prove the cause cannot be read.
  */
-function firstCause(story: Incident): string {
-  const { leaders, subject, request, anchor } = story
+function firstCause(incident: Incident): string {
+  const { leaders, subject, request, anchor } = incident
   // A step of an upgrade or of a restore brings its own explanation.
   const plan = plannedWorkOf(anchor)
   if (plan) return plan.reason
-  if (story.kind === 'pause') return 'The cluster was paused, which turns automatic failover off.'
-  if (story.kind === 'resume') return 'The cluster was resumed, which turns automatic failover on.'
-  if (story.kind === 'promotion')
+  if (incident.kind === 'pause') return 'The cluster was paused, which turns automatic failover off.'
+  if (incident.kind === 'resume') return 'The cluster was resumed, which turns automatic failover on.'
+  if (incident.kind === 'promotion')
     return 'The standby cluster was configured as a primary cluster, as by promote-cluster or swap-clusters.'
-  if (story.kind === 'rejoin')
+  if (incident.kind === 'rejoin')
     return 'demote-cluster --rejoin told each member to set its data aside and to copy the partner site.'
   if (request?.isRecovery)
     return `matriarchctl recover founded a new Raft group with ${request.candidate} as the primary. Commits that only the lost hosts had are lost.`
-  if (story.outage) return outageWords(story, story.outage)
+  if (incident.outage) return outageWords(incident, incident.outage)
   if (request && leaders) {
     return `A ${request.action}${fromToPhrase(leaders.before ?? undefined, request.candidate ?? undefined)} was asked for.`
   }
-  const events = causesOf(story)
-  if (story.kind === 'bootstrap') return 'There was no cluster yet.'
-  if (isRunningPrimaryAdopted(story)) return `${subject} ran as a primary already, and no member had the leader lock.`
-  if (isLockRegainedUnexplained(story))
+  const events = causesOf(incident)
+  if (incident.kind === 'bootstrap') return 'There was no cluster yet.'
+  if (isRunningPrimaryAdopted(incident)) return `${subject} ran as a primary already, and no member had the leader lock.`
+  if (isLockRegainedUnexplained(incident))
     return `${subject} lost the leader lock and took it again, as after a restart or matriarchctl restore. Its journal cannot be read now.`
-  if (story.kind === 'refusal' || isStep(anchor, 'saw', 'backend crashed'))
+  if (incident.kind === 'refusal' || isStep(anchor, 'saw', 'backend crashed'))
     return `${anchor.member} ${stepWords(anchor) ?? ''}.`
   return (
-    revocationWords(story.events) ??
-    causeInOwnJournal(leaders ? leaders.before : subject, events, story) ??
-    lossWords(story, events) ??
-    (leaders ? 'No member had the leader lock.' : ruleWords(story))
+    revocationWords(incident.events) ??
+    causeInOwnJournal(leaders ? leaders.before : subject, events, incident) ??
+    lossWords(incident, events) ??
+    (leaders ? 'No member had the leader lock.' : ruleWords(incident))
   )
 }
 
 /** The last resort for a cause: the log line of the deciding cycle. */
-function ruleWords(story: Incident): string {
-  const rule = decidingRule(story)
+function ruleWords(incident: Incident): string {
+  const rule = decidingRule(incident)
   return rule?.text ? `${rule.member} logged: ${rule.text}.` : 'The journal does not say.'
 }
 
@@ -93,46 +86,42 @@ function outageWords({ subject, request, leaders }: Incident, { gaps }: Outage):
 }
 
 /** Whether the leader was shut down and released its lock, as in a reboot. Nothing has failed then. */
-export function isCleanHandover(story: Incident): boolean {
-  const { kind, leaders, request, outage } = story
+export function isCleanHandover(incident: Incident): boolean {
+  const { kind, leaders, request, outage } = incident
   if (kind !== 'failover' || !leaders || request || outage) return false
-  const events = causesOf(story)
+  const events = causesOf(incident)
   const own = events.filter(({ member }) => member === leaders.before)
   if (own.some((event) => isStep(event, 'did', 'stop PostgreSQL for shutdown'))) return own.some(isRelease)
-  return story.isFormerSilent && events.some(isLossAfterShutdown)
+  return incident.isJournalMissing && events.some(isLossAfterShutdown)
 }
 
 /** Whether the primary was stopped because its cluster became a standby cluster. Nothing has failed then. */
-export function isSiteDemotion(story: Incident): boolean {
+export function isSiteDemotion(incident: Incident): boolean {
   const isClusterDemotion = (event: JournalEvent): boolean =>
     isStep(event, 'did', 'demote') && event.detail.mode === 'demote-cluster'
-  return (story.kind === 'failover' || story.kind === 'demotion') && causesOf(story).some(isClusterDemotion)
-}
-
-function isLossAfterShutdown(event: JournalEvent): boolean {
-  return isStep(event, 'saw', 'leader') && event.detail.wasShutDown === true
+  return (incident.kind === 'failover' || incident.kind === 'demotion') && causesOf(incident).some(isClusterDemotion)
 }
 
 /** Whether a running primary took the lock, as after an adoption, a change of agent or a move to another DCS. Nothing has failed then. */
-export function isRunningPrimaryAdopted(story: Incident): boolean {
-  const { kind, leaders, events } = story
-  if (kind !== 'failover' || !leaders || story.outage || decidingRule(story)?.rule !== 'acquired-lock') return false
+export function isRunningPrimaryAdopted(incident: Incident): boolean {
+  const { kind, leaders, events } = incident
+  if (kind !== 'failover' || !leaders || incident.outage || decidingRule(incident)?.rule !== 'acquired-lock') return false
   return (
     leaders.before === null ||
-    (leaders.before === leaders.after && causeInOwnJournal(leaders.after, events, story) === null)
+    (leaders.before === leaders.after && causeInOwnJournal(leaders.after, events, incident) === null)
   )
 }
 
 /** Whether the same member took the lock again, and only its unreadable journal could explain why the key was gone. */
-export function isLockRegainedUnexplained({ kind, leaders, outage, request, isFormerSilent }: Incident): boolean {
-  return kind === 'failover' && !outage && !request && isFormerSilent && leaders?.before === leaders?.after
+export function isLockRegainedUnexplained({ kind, leaders, outage, request, isJournalMissing }: Incident): boolean {
+  return kind === 'failover' && !outage && !request && isJournalMissing && leaders?.before === leaders?.after
 }
 
 /**
  * Returns the cause that the journal of `member` shows, or `null` if it shows none. That member is the former leader, or else the incident's subject.
  */
-function causeInOwnJournal(member: string | null, events: readonly JournalEvent[], story: Incident): string | null {
-  const { kind } = story
+function causeInOwnJournal(member: string | null, events: readonly JournalEvent[], incident: Incident): string | null {
+  const { kind } = incident
   const own = events.filter((event) => event.member === member)
   if (own.some((event) => isStep(event, 'did', 'stop PostgreSQL for shutdown')))
     return `The agent of ${member} received a stop signal.`
@@ -152,17 +141,17 @@ function causeInOwnJournal(member: string | null, events: readonly JournalEvent[
     const wasPrimary = stopped.detail.holdsLock === true
     // The agent may have stopped a standby leader itself, as for a rewind, so the text does not claim a crash.
     if (wasPrimary && stopped.detail.role === 'standby_leader')
-      return `PostgreSQL of the standby leader ${member} was not running. ${releaseWords(own, story) ?? ''}`.trim()
+      return `PostgreSQL of the standby leader ${member} was not running. ${releaseWords(own, incident) ?? ''}`.trim()
     const isWithAgent = own.some((event) => isStep(event, 'did', 'start agent') && event.cycle === stopped.cycle)
     if (wasPrimary && isWithAgent)
       return `The agent of ${member} was started and found its primary stopped, as after a reset of the host.`
     if (wasPrimary)
-      return `PostgreSQL of ${member} had ended although it was the primary. ${releaseWords(own, story) ?? ''}`.trim()
+      return `PostgreSQL of ${member} had ended although it was the primary. ${releaseWords(own, incident) ?? ''}`.trim()
     if (kind === 'crash') return `PostgreSQL of ${member} had ended.`
   }
   if (own.some(isUnaskedPromotion))
     return `${member} had become a primary without the leader lock, and not by its agent: pg_ctl promote, pg_promote() or a trigger file does that. So the agent demoted it.`
-  return kind === 'start' ? `The agent of ${member} was started.` : releaseWords(own, story)
+  return kind === 'start' ? `The agent of ${member} was started.` : releaseWords(own, incident)
 }
 
 /** Whether a member that was a healthy replica in the cycle before had to demote a primary, which the agent therefore has not promoted. */
@@ -198,7 +187,7 @@ function releaseWords(own: readonly JournalEvent[], { events }: Incident): strin
 }
 
 /** Explains the loss of the leader key from what the other members saw. */
-function lossWords({ isFormerSilent }: Incident, events: readonly JournalEvent[]): string | null {
+function lossWords({ isJournalMissing }: Incident, events: readonly JournalEvent[]): string | null {
   const lockLoss = events.find(isLockLoss)
   if (!lockLoss || !isStep(lockLoss, 'saw', 'leader')) return null
   const leader = textOf(lockLoss.detail.from) ?? 'The leader'
@@ -206,7 +195,7 @@ function lossWords({ isFormerSilent }: Incident, events: readonly JournalEvent[]
     return `PostgreSQL of ${leader} was shut down cleanly, as in a switchover or a reboot, or when its agent is stopped.`
   const ttl = numberOf(lockLoss.detail.ttlMs)
   const lease = ttl === null ? 'its lease' : `its lease of ${ttl / 1000} s`
-  return isFormerSilent
+  return isJournalMissing
     ? `The leader lock of ${leader} was gone. Its agent may have been stopped or killed, or its host or its connection to the DCS lost: its journal cannot be read now.`
     : `${leader} did not renew ${lease}: its agent, its host or its connection to the DCS was gone.`
 }
@@ -224,7 +213,7 @@ export function decidingRule({ anchor, events, leaders }: Incident): {
       event.kind === 'result' &&
       event.member === anchor.member &&
       // If only other members saw the change of leader, its rule is unknown.
-      (!leaders || isLockTaking(anchor)) &&
+      (!leaders || isLockAcquisition(anchor)) &&
       (event.cycle === anchor.cycle || (leaders !== null && event.at >= anchor.at)) &&
       isNotable(event),
   )
@@ -238,92 +227,12 @@ export function decidingRule({ anchor, events, leaders }: Incident): {
   }
 }
 
-/** Whether the event is the end of a successful promotion. */
-export function isPromotion(event: JournalEvent): boolean {
-  return isStep(event, 'did', 'promote') && event.detail.outcome === 'promoted'
-}
-
-/** The promote action may end while PostgreSQL is still in recovery. The step `promotion finished` then marks the new primary. */
-export function endOfPromotion(events: readonly JournalEvent[]): JournalEvent | undefined {
-  const attempt = events.findLast((event) => isStep(event, 'did', 'promote'))
-  if (attempt && !isPromotion(attempt)) return events.find((event) => isStep(event, 'saw', 'promotion finished'))
-  return events.findLast((event) => isStep(event, 'did', 'end action') && event.detail.action === 'promote')
-}
-
-/** The duration of one phase of an incident, in milliseconds. */
-export interface StoryTime {
-  readonly what: string
-  readonly ms: number
-  /** No journal has the exact duration, so `ms` is an upper bound. */
-  readonly isLimit?: true
-}
-
-/** Divides a change of leader into consecutive phases. A phase whose ends no journal has is left out. */
-export function takeoverPhases(story: Incident): readonly StoryTime[] {
-  const { events, anchor, from, request, outage } = story
-  if (!isLockTaking(anchor) || outage) return []
-  const revoked = causesOf(story).find((event) => isStep(event, 'did', 'revoke leader key'))
-  const silentMs = numberOf(revoked?.detail.silentMs)
-  // Without an outage, the only time that `storyTimes` marks with `isLimit` is the wait for the lease.
-  const leaseMs = storyTimes(story).find(({ isLimit }) => isLimit)?.ms
-  const start = revoked ? 'then' : request ? 'the request' : 'the first sign'
-  const promoted = endOfPromotion(events)
-  const phases: StoryTime[] = []
-  if (leaseMs !== undefined) phases.push({ what: 'until the lease ended', ms: leaseMs, isLimit: true })
-  if (silentMs !== null) phases.push({ what: 'without a heartbeat until the leader lock was revoked', ms: silentMs })
-  phases.push({
-    what: `from ${start} until ${anchor.member} had the leader lock`,
-    ms: anchor.at - (revoked?.at ?? from),
-  })
-  if (promoted && promoted.at >= anchor.at) phases.push({ what: 'for its promotion', ms: promoted.at - anchor.at })
-  return phases
-}
-
-/** Lists the durations that `why` prints for an incident: the outage, the wait for the lease, the takeover, and each long action. */
-export function storyTimes(story: Incident): readonly StoryTime[] {
-  const { kind, events, leaders, from, request, anchor, outage } = story
-  const times: StoryTime[] = []
-  // The time without a primary counts from the end of the leader's own journal, because the replicas may have run for longer.
-  const ledUntil = outage?.gaps.find(({ member }) => member === story.subject)?.from ?? from
-  if (outage?.backAt)
-    times.push(
-      { what: 'without a primary', ms: outage.backAt - ledUntil, isLimit: true },
-      { what: 'from the first start of an agent to a primary', ms: outage.backAt - outage.startedAt },
-    )
-  const wasReleased = causesOf(story).some((event) => isRelease(event) || isLossAfterShutdown(event))
-  const lockLoss = events.find(isLockLoss)
-  const ttlMs = lockLoss && isStep(lockLoss, 'saw', 'leader') ? numberOf(lockLoss.detail.ttlMs) : null
-  // The members waited for the lease to end only if the key was neither released nor revoked. That wait is listed if the loss of the key was the
-  // first sign, and was not noticed late by a member that had been without the DCS.
-  if (
-    leaders &&
-    !request &&
-    !wasReleased &&
-    lockLoss?.at === from &&
-    !story.isSeenLate &&
-    ttlMs !== null &&
-    revocationWords(events) === null
-  )
-    times.push({
-      what: `before that, waiting for the lease of ${leaders.before ?? 'the leader'} to end`,
-      ms: ttlMs,
-      isLimit: true,
-    })
-  if (leaders && !outage && isLockTaking(anchor)) {
-    times.push({ what: 'from the first sign to the new leader lock', ms: anchor.at - from })
-    const promoted = endOfPromotion(events)
-    if (promoted && promoted.at >= anchor.at)
-      times.push({ what: 'from the first sign to a new primary', ms: promoted.at - from })
-  }
-  const repromotion = kind === 'demotion' ? events.find(isPromotion) : undefined
-  if (repromotion) times.push({ what: `until ${repromotion.member} was a primary again`, ms: repromotion.at - from })
-  for (const event of events) {
-    const { member } = event
-    if (!isStep(event, 'did', 'end action') && !isStep(event, 'did', 'stop PostgreSQL')) continue
-    const ms = numberOf(event.detail.tookMs)
-    if (ms === null || ms < 1) continue
-    const what = event.what === 'end action' ? actionText(event.detail) : 'stop PostgreSQL'
-    times.push({ what: `${member}: ${what}`, ms })
-  }
-  return times
+/** Why fast failover replaced or suspended the leader; `null`: it did neither. */
+export function revocationWords(events: readonly JournalEvent[]): string | null {
+  const revoked =
+    events.find((event) => isStep(event, 'did', 'revoke leader key')) ??
+    events.find((event) => isStep(event, 'saw', 'leader key revoked'))
+  if (revoked) return `Fast failover: ${revoked.member} ${stepWords(revoked) ?? ''}.`
+  const expired = events.find((event) => isStep(event, 'saw', 'peer lease expired'))
+  return expired ? `Fast failover: on ${expired.member} ${stepWords(expired) ?? ''}.` : null
 }

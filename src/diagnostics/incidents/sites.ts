@@ -1,9 +1,9 @@
 // Finds two incidents of a whole site in the members' journals, for `matriarchctl why`: the promotion of a standby cluster, and a rejoin, in which
 // all members replace their data by a copy of the partner site. A promotion keeps the leader and a rejoin replaces it, so by the leader lock alone
-// the first would be no incident, and the second a failover. An incident's `anchor` is the event that gives it its kind.
+// the first would be no incident, and the second a failover.
 import { isStep, type JournalEvent } from './events.ts'
 import { isNotable } from './notable.ts'
-import type { Incident } from './story.ts'
+import { type Incident, incidentAt } from './incident.ts'
 
 /** What the members do within this time after a promotion belongs to it. */
 const FOLLOW_MS = 30_000
@@ -27,8 +27,7 @@ function firstOfCycle(events: readonly JournalEvent[], event: JournalEvent): Jou
 
 function siteIncident(kind: 'promotion' | 'rejoin', anchor: JournalEvent, events: readonly JournalEvent[]): Incident {
   const [from, until] = [(events[0] ?? anchor).at, (events.findLast(isNotable) ?? anchor).at]
-  const noRequest = { leaders: null, request: null, askedBy: null, isFormerSilent: false }
-  return { kind, from, until, subject: anchor.member, anchor, events, ...noRequest }
+  return { ...incidentAt(kind, anchor), from, until, events }
 }
 
 /** Returns the promotions of members whose last known role was one in a standby cluster. */
@@ -113,7 +112,7 @@ export function acrossRejoins(
     const absorbed = incidents.filter((one) => one.anchor.at <= ledAt)
     const absorbedEvents = new Set(absorbed.flatMap((one) => one.events))
     const own = since.filter((one) => one.at <= ledAt || absorbedEvents.has(one))
-    // `leaders` names the leader before and after an incident. A finished rejoin ends with the leader of the last change that it has absorbed.
+    // A finished rejoin ends with the leader of the last change that it has absorbed.
     const after = Number.isFinite(ledAt) ? absorbed.findLast(({ leaders }) => leaders)?.leaders?.after : undefined
     const leaders = after === undefined ? null : { before: null, after }
     return [{ ...siteIncident('rejoin', anchor, own), leaders }, ...incidents.filter((one) => !absorbed.includes(one))]

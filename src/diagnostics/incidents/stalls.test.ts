@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { JournalEvent } from './events.ts'
 import { reasonWords } from './reasons.ts'
-import { findIncidents, lastMajorIncident } from './stories.ts'
+import { findIncidents, lastMajorIncident } from './find-incidents.ts'
 
 type Step = readonly [second: number, member: string, kind: string, what: string, detail: JsonObject]
 

@@ -1,14 +1,13 @@
 import { namesText } from '../../cluster/text/quantities.ts'
 import { causeWords } from '../stall-words.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
-import { isStoreSilent } from './leader-changes.ts'
+import { isStoreSilent } from './lock-events.ts'
 import { duration, stepWords } from './step-words.ts'
-import type { Incident, IncidentKind } from './story.ts'
+import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 
 /**
  * In a stall a server runs but makes no progress, as on a hung disk. For `matriarchctl why`, this file decides from the journal whether a stall
- * caused a failover, only accompanied one, or is an incident (`Incident`) of its own. An incident's `subject` is the member that it is about, and its
- * `anchor` is its central event. A DCS outage that cost no primary its role is reported as a stall too.
+ * caused a failover, only accompanied one, or is an incident of its own. A DCS outage that cost no primary its role is reported as a stall too.
  */
 
 /** Stalls that begin within this time are one incident, as when a standby's disk hangs and commits wait for that standby. */
@@ -66,7 +65,7 @@ export function withStalls(incidents: readonly Incident[], events: readonly Jour
   for (const episode of episodesIn(events).toSorted((a, b) => Number(b.isDisabling) - Number(a.isDisabling))) {
     const incident = all.find((one) => isCauseOf(episode, one)) ?? all.findLast((one) => accompanies(episode, one))
     if (incident) all[all.indexOf(incident)] = withEpisode(incident, episode, events)
-    else all.push(withEpisode(emptyIncident(episode), episode, events))
+    else all.push(withEpisode(incidentAt('stall', episode.began), episode, events))
   }
   return [...all, ...dcsStalls(all, events)]
 }
@@ -86,7 +85,7 @@ function dcsStalls(incidents: readonly Incident[], events: readonly JournalEvent
     const until = run.at(-1)?.at ?? began.at
     if (roleLosses.some((incident) => incident.from <= until + SAME_INCIDENT_MS && incident.until >= began.at))
       return []
-    return [{ ...emptyIncident({ began, from: began.at }), until, events: run }]
+    return [{ ...incidentAt('stall', began), until, events: run }]
   })
 }
 
@@ -114,11 +113,6 @@ function accompanies({ from, began }: StallEpisode, incident: Incident): boolean
   // A stall of the former leader counts until the incident ends. That of any other member counts only if it began by the time of the anchor, so that
   // a stall of the new primary is another incident.
   return from <= (began.member === incident.leaders.before ? incident.until : incident.anchor.at)
-}
-
-export function emptyIncident({ began, from }: Pick<StallEpisode, 'began' | 'from'>): Incident {
-  const none = { leaders: null, request: null, askedBy: null, isFormerSilent: false, events: [] }
-  return { ...none, kind: 'stall', from, until: began.at, subject: began.member, anchor: began }
 }
 
 /** Adds the events of a stall, and the agent's responses to it, to an incident. */

@@ -1,6 +1,7 @@
 import type { JournalSteps, Verdict } from '../../cluster/reports/journal-event.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { blockerWords, causeWords } from '../stall-words.ts'
 import { type JournalEvent, numberOf, textOf, type UntrustedDetail } from './events.ts'
 import { isNotable } from './notable.ts'
@@ -235,12 +236,7 @@ export function askerWords({
   return `${textOf(by) ?? 'an unknown client'} at ${textOf(from) ?? 'an unknown address'}`
 }
 
-/** Formats an LSN as PostgreSQL does. */
-function lsnText(lsn: number | null): string {
-  if (lsn === null) return '?'
-  const [high, low] = [Math.floor(lsn / 2 ** 32), lsn % 2 ** 32]
-  return `${high.toString(16)}/${low.toString(16)}`.toUpperCase()
-}
+const lsnText = (lsn: number | null): string => (lsn === null ? '?' : printLsn(lsn as Lsn))
 
 const list = (value: Json | undefined): string => (Array.isArray(value) ? value.map(valueText).join(', ') : '')
 

@@ -3,8 +3,9 @@
  * not be read. But whatever is reported must be true, whichever journals were read.
  */
 import { incidentText, incidentTitle } from '../../../src/diagnostics/incidents/print.ts'
-import { reasonWords, storyTimes } from '../../../src/diagnostics/incidents/reasons.ts'
-import type { Incident } from '../../../src/diagnostics/incidents/story.ts'
+import { reasonWords } from '../../../src/diagnostics/incidents/reasons.ts'
+import { incidentDurations } from '../../../src/diagnostics/incidents/durations.ts'
+import type { Incident } from '../../../src/diagnostics/incidents/incident.ts'
 import { REWRITE_MS } from '../../../src/ports/journal-records.ts'
 import { type Checks, during, failed, hasLedLast, type Truth } from './truth.ts'
 
@@ -104,7 +105,7 @@ const CHECKS: Checks<Facts> = {
     if (last.at > from + REWRITE_MS + UNSYNCED_MS + cycleMs) yield 'there was a primary for long after its start'
     if (!last.primaries.includes(story.subject)) yield `${last.primaries.join()} was the last primary before it`
     const next = truths.find(({ at, primaries, unseen }) => at > last.at && primaries.length + unseen.length > 0)
-    const most = storyTimes(story).find(({ what }) => what === 'without a primary')?.ms
+    const most = incidentDurations(story).find(({ what }) => what === 'without a primary')?.ms
     if (backAt !== null && most !== undefined && next && next.at - last.at > most + cycleMs)
       yield 'the cluster was without a primary for longer'
   },

@@ -1,7 +1,7 @@
 import { LostMembers } from '../../../src/agent/tasks/lost-members.ts'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { mergedEvents } from '../../../src/diagnostics/incidents/events.ts'
-import { findIncidents } from '../../../src/diagnostics/incidents/stories.ts'
+import { findIncidents } from '../../../src/diagnostics/incidents/find-incidents.ts'
 import { type ClusterState, clusterStateOf } from '../../../src/diagnostics/status/state.ts'
 import { withoutRemoved } from '../../../src/diagnostics/status/store/raft-group.ts'
 import { waitingState } from '../../../src/diagnostics/status/store/raft-wait.ts'

@@ -6,7 +6,7 @@ import type { Problem } from '../../../cluster/reports/problem.ts'
 import { type DivergedWal } from '../../../cluster/wal/diverged-wal.ts'
 import { divergedWalIn } from '../../incidents/diverged-commits.ts'
 import { isStep } from '../../incidents/events.ts'
-import type { Incident } from '../../incidents/story.ts'
+import type { Incident } from '../../incidents/incident.ts'
 import type { AnsweringMember, ClusterFacts } from '../facts.ts'
 
 /*
@@ -78,12 +78,12 @@ function isRestore({ anchor }: Incident): boolean {
  */
 export function withHarmlessLossesAsNotes(
   { problems, at }: { readonly problems: readonly Problem[]; readonly at: number },
-  stories: readonly Incident[],
+  incidents: readonly Incident[],
 ): readonly Problem[] {
-  const harmless = stories.flatMap((story) =>
-    divergedWalIn(story).flatMap((wal) => {
+  const harmless = incidents.flatMap((incident) =>
+    divergedWalIn(incident).flatMap((wal) => {
       // Without the time of the last commit it is only a guess that the restore undid the commits, so the note does not expire.
-      if (isRestore(story)) return [{ wal, notes: undoneNotes(wal, wal.last_commit_at === null ? wal.found_at : at) }]
+      if (isRestore(incident)) return [{ wal, notes: undoneNotes(wal, wal.last_commit_at === null ? wal.found_at : at) }]
       return wal.unacknowledged ? [{ wal, notes: [found('diverged_commits', { wal, are: 'unacknowledged' })] }] : []
     }),
   )

@@ -47,7 +47,7 @@ export interface Incident {
    */
   readonly askedBy: string | null
   /** The former leader's journal cannot be read, so what happened to it is a guess. */
-  readonly isFormerSilent: boolean
+  readonly isJournalMissing: boolean
   /** The first event is from a member that had not reached the DCS for a while, so the incident began at some time before it. */
   readonly isSeenLate?: true
   readonly events: readonly JournalEvent[]
@@ -57,6 +57,13 @@ export interface Incident {
   readonly unacknowledged?: readonly JournalEvent[]
   /** The former leader has found its whole WAL in the new leader's history, has reported the rest, or has gone on as the primary. */
   readonly isWalAccountedFor?: true
+}
+
+/** An incident that consists of one event, and is no change of leader. */
+export function incidentAt(kind: IncidentKind, anchor: JournalEvent): Incident {
+  const { at, member } = anchor
+  const noChangeOfLeader = { leaders: null, request: null, askedBy: null, isJournalMissing: false }
+  return { kind, from: at, until: at, subject: member, anchor, events: [anchor], ...noChangeOfLeader }
 }
 
 export interface Outage {

@@ -2,18 +2,18 @@ import type { Decided, Done, Seen } from '../../cluster/reports/journal-event.ts
 import { askerIn } from './asker.ts'
 import { withDivergedCommits } from './diverged-commits.ts'
 import { isStep, type JournalEvent } from './events.ts'
-import { isLockLoss, isStoreSilent, leaderChanges, loserOf } from './leader-changes.ts'
+import { isLockLoss, loserOf, isStoreSilent, isPromotion } from './lock-events.ts'
+import { leaderChanges } from './leader-changes.ts'
 import { isHealthyCycleResult, isNotable } from './notable.ts'
 import { withOutages } from './outages.ts'
 import { withPlannedWork } from './planned.ts'
 import { withStandingProblems } from './problems.ts'
-import { isPromotion } from './reasons.ts'
 import { acrossRejoins, withPromotions } from './sites.ts'
-import { emptyIncident, isEndedStall, withStalls } from './stalls.ts'
-import type { Incident, IncidentKind } from './story.ts'
+import { isEndedStall, withStalls } from './stalls.ts'
+import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 
 /*
- * Groups the members' merged journal events into the incidents (stories) of `matriarchctl why`. Changes of leader are found first, and the remaining
+ * Groups the members' merged journal events into the incidents of `matriarchctl why`. Changes of leader are found first, and the remaining
  * events form minor incidents. Later passes regroup these where they were really planned work, a stall or an outage of all hosts. An anchor is an
  * event that can give an incident its kind. Where there are several, `Incident.anchor` is the one that has given it.
  */
@@ -25,8 +25,8 @@ const SAME_INCIDENT_MS = 30_000
 export function findIncidents(events: readonly JournalEvent[]): readonly Incident[] {
   // A rejoin and a promotion of a whole site are incidents of their own, and the events between two rejoins are examined separately.
   const all = withPromotions(acrossRejoins(events, incidentsIn), events)
-  const stories = all.map((story) => withLateStartFlag(story, events)).sort((one, other) => one.from - other.from)
-  const explained = withDivergedCommits(withStandingProblems(stories, events), events)
+  const incidents = all.map((incident) => withLateStartFlag(incident, events)).sort((one, other) => one.from - other.from)
+  const explained = withDivergedCommits(withStandingProblems(incidents, events), events)
   return [...explained, ...pausesIn(events)].sort((one, other) => one.from - other.from)
 }
 
@@ -35,18 +35,14 @@ function pausesIn(events: readonly JournalEvent[]): readonly Incident[] {
   return events
     .filter((event) => isStep(event, 'saw', 'pause'))
     .filter(({ detail }, i, all) => detail.isPaused !== all[i - 1]?.detail.isPaused)
-    .map((began) => ({
-      ...emptyIncident({ began, from: began.at }),
-      kind: began.detail.isPaused === true ? 'pause' : 'resume',
-      events: [began],
-    }))
+    .map((event) => incidentAt(event.detail.isPaused === true ? 'pause' : 'resume', event))
 }
 
 function incidentsIn(events: readonly JournalEvent[]): readonly Incident[] {
   const changes = leaderChanges(events)
   const isInLeaderChange = ({ at }: JournalEvent): boolean =>
     changes.some(({ from, until }) => at >= from && at <= until)
-  const rest = minorStories(
+  const rest = minorIncidents(
     events.filter((event) => !isInLeaderChange(event)),
     changes,
     expectedStops(events),
@@ -58,13 +54,13 @@ function incidentsIn(events: readonly JournalEvent[]): readonly Incident[] {
  * Sets `isSeenLate` on an incident whose first event is from a member that had missed reads of the DCS, because the incident then began earlier than
  * it seems.
  */
-function withLateStartFlag(story: Incident, events: readonly JournalEvent[]): Incident {
-  const first = story.events.find((event) => event.at === story.from && isStep(event, 'saw', 'leader'))
+function withLateStartFlag(incident: Incident, events: readonly JournalEvent[]): Incident {
+  const first = incident.events.find((event) => event.at === incident.from && isStep(event, 'saw', 'leader'))
   // An agent journals `last leader` at its first read of the DCS after its start, or after a failed read.
   const isLate = events.some(
     (one) => one.member === first?.member && one.cycle === first.cycle && isStep(one, 'saw', 'last leader'),
   )
-  return isLate && !story.request ? { ...story, isSeenLate: true } : story
+  return isLate && !incident.request ? { ...incident, isSeenLate: true } : incident
 }
 
 /**
@@ -98,14 +94,14 @@ const ROUTINE_KINDS: readonly IncidentKind[] = ['start', 'shutdown', 'pause', 'r
 const FAILOVER_OUTRANKS_MS = 24 * 3_600_000
 
 /** Returns the last incident that a DBA cares about. */
-export function lastMajorIncident(stories: readonly Incident[]): Incident | null {
-  const significant = stories.filter(({ kind }) => !ROUTINE_KINDS.includes(kind))
+export function lastMajorIncident(incidents: readonly Incident[]): Incident | null {
+  const significant = incidents.filter(({ kind }) => !ROUTINE_KINDS.includes(kind))
   const last = significant.at(-1)
-  const lasting = significant.findLast((story) => !isEndedStall(story))
+  const lasting = significant.findLast((incident) => !isEndedStall(incident))
   if (last && lasting?.kind === 'failover' && last.from - lasting.until < FAILOVER_OUTRANKS_MS) return lasting
   // A DCS timeout without consequences must not hide the failover before it.
   const lastSerious = significant.findLast(({ kind, anchor }) => kind !== 'bootstrap' && !isStoreSilent(anchor))
-  return (last && isStoreSilent(last.anchor) ? lastSerious : null) ?? last ?? stories.at(-1) ?? null
+  return (last && isStoreSilent(last.anchor) ? lastSerious : null) ?? last ?? incidents.at(-1) ?? null
 }
 
 /**
@@ -185,7 +181,7 @@ interface Group {
  * Builds the incidents without a change of leader. Anchors that are close in time and concern the same member (the subject) form one group. The
  * anchor whose kind has the highest precedence names the incident, and the subject's other events of that time are added to it.
  */
-function minorStories(
+function minorIncidents(
   events: readonly JournalEvent[],
   changes: readonly Incident[],
   expected: ReadonlySet<JournalEvent>,
@@ -199,7 +195,7 @@ function minorStories(
         // Events before and after a change of leader are separate incidents.
         !changes.some(({ from }) => from > (one.anchors.at(-1)?.at ?? 0) && from < anchor.at),
     )
-    // An `expected` event, a stopped server that is no crash, can join a group but begins none.
+    // A stop that is no crash can join a group, but begins none.
     if (group) group.anchors.push(anchor)
     else if (!expected.has(anchor)) groups.push({ subject: loserOf(anchor) ?? anchor.member, anchors: [anchor] })
   }
@@ -228,16 +224,12 @@ function minorStories(
     )
     const until = near.findLast(isNotable)?.at ?? first.at
     return {
-      kind,
+      ...incidentAt(kind, anchor),
       from: first.at,
       until,
       subject,
-      leaders: null,
-      anchor,
-      request: null,
       askedBy: kind === 'restart' ? restartAsker(events, anchor) : null,
-      // None of the events is from the subject's own journal.
-      isFormerSilent: !events.some(({ member }) => member === subject),
+      isJournalMissing: !events.some(({ member }) => member === subject),
       events: near.filter(({ at }) => at <= until),
     }
   })
@@ -269,6 +261,6 @@ function belongsTo(anchor: JournalEvent, { subject, anchors }: Group): boolean {
   if (!last || anchor.at - last.at > SAME_INCIDENT_MS) return false
   if (isRefusedRequest(anchor) || isRefusedRequest(last)) return isRefusedRequest(anchor) && isRefusedRequest(last)
   if (isStep(anchor, 'decided', 'stand back') && anchors.some(isLockLoss)) return true
-  // An event that reports the loss of the leader key concerns the member that lost it (`loserOf`), whichever member journalled it.
+  // The loss of the leader key concerns the member that lost it, whichever member journalled that.
   return (loserOf(anchor) ?? anchor.member) === subject
 }
