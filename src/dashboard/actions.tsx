@@ -1,5 +1,4 @@
-// The dashboard's buttons for actions such as a switchover, and the dialog that confirms one and sends its REST request. `access` is `guarded` if
-// the REST API has authentication, `open` if it has none, and `read-only` if the page offers no actions.
+// The dashboard's buttons for actions such as a switchover, and the dialog that confirms one and sends its REST request.
 
 import { type Action, clusterActions, memberActions } from '../diagnostics/status/advice/actions.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'

@@ -59,24 +59,21 @@ export function HostAndSessions({
               <button type="submit">Show</button>
             </form>
           )}
-          <p role="alert">{activity.trouble}</p>
-          {activity.found && <ActivityDetails activity={activity.found} isOpen={activity.isOpen} />}
+          <p role="alert">{activity.error}</p>
+          {activity.found && <ActivityDetails activity={activity.found} hidesQueries={activity.hidesQueries} />}
         </>
       )}
     </details>
   )
 }
 
-/** @param isOpen the member's REST API has no authentication, so the member has left out the query texts */
 function ActivityDetails({
   activity: { host, devices, sessions, processes, unreadable },
-  isOpen,
+  hidesQueries,
 }: {
   readonly activity: Activity
-  readonly isOpen: boolean
+  readonly hidesQueries: boolean
 }) {
-  // Each blocking session comes before those that wait for it. In a row, `depth` is its level in that tree, and `below` counts the sessions it
-  // blocks.
   const rows = waitingOrder(sessions?.sessions ?? [])
   const background = busiestFirst(sessions?.background.toSorted((a, b) => a.pid - b.pid) ?? [])
   return (
@@ -136,7 +133,7 @@ function ActivityDetails({
           </tbody>
         </table>
       )}
-      {isOpen && rows.length > 0 && <p>Query texts need authentication: set restapi.authentication.</p>}
+      {hidesQueries && rows.length > 0 && <p>Query texts need authentication: set restapi.authentication.</p>}
     </>
   )
 }
@@ -287,7 +284,7 @@ let pollGeneration = 0
 
 /** Polls a member's activity while it is shown and the page is visible. */
 function watch(member: string): void {
-  const begun = { member, found: null, isOpen: false, needsPassword: false, trouble: '' }
+  const begun = { member, found: null, hidesQueries: false, needsPassword: false, error: '' }
   updateModel({ activity: begun })
   pollGeneration += 1
   const generation = pollGeneration
@@ -300,10 +297,9 @@ function watch(member: string): void {
       if (answer?.status === 401) return updateModel({ activity: { ...begun, needsPassword: true } })
       const body = answer?.status === 200 ? parseJson(answer.text) : undefined
       const found = readActivity(body)
-      // `open`: the REST API has no authentication, so the member leaves out the query texts.
-      const isOpen = (body as { readonly access?: unknown } | undefined)?.access === 'open'
-      const trouble = found ? '' : answer === null ? `${member} does not answer.` : answer.text.slice(0, 200)
-      updateModel({ activity: { ...begun, found, isOpen, trouble } })
+      const hidesQueries = (body as { readonly access?: unknown } | undefined)?.access === 'open'
+      const error = found ? '' : answer === null ? `${member} does not answer.` : answer.text.slice(0, 200)
+      updateModel({ activity: { ...begun, found, hidesQueries, error } })
     }
     setTimeout(() => void step(), EVERY_MS)
   }

@@ -24,7 +24,7 @@ let lastSummary = ''
 let isReading = false
 
 /**
- * Reads the members' journals, from which the page builds the incidents and each member's roles over time (lanes). It does so when
+ * Reads the members' journals, from which the page builds the incidents and each member's roles over time. It does so when
  * the cluster has changed, and otherwise once a minute. It has no timer of its own.
  */
 export async function followJournals(): Promise<void> {

@@ -1,5 +1,5 @@
 import { bytesText, spanText } from '../cluster/text/quantities.ts'
-import { roleCell, takeoverCell, witnessWords } from '../diagnostics/status/forecast/takeover-cell.ts'
+import { roleCell, takeoverCell, witnessWords } from '../diagnostics/status/views/member-texts.ts'
 import type { Witness } from '../diagnostics/status/reading/read-state.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
 import { type TreeEntry, treesOf } from '../diagnostics/status/views/trees.ts'

@@ -46,10 +46,10 @@ export interface ShownActivity {
   /** What that member's host and sessions are busy with. It is `null` until the member has answered, and after a failed request. */
   readonly found: Activity | null
   /** The API has no authentication, so the members show no query texts. */
-  readonly isOpen: boolean
+  readonly hidesQueries: boolean
   readonly needsPassword: boolean
   /** Why the last request for the activity has failed, or an empty text. */
-  readonly trouble: string
+  readonly error: string
 }
 
 /** Holds the state of an action's dialog. */

@@ -1,14 +1,12 @@
 /*
  * The layout of the web dashboard: whether clients can write (the verdict), the open problems, the last incident, and then the details.
- * `model.silentMs` is the time since the member that serves the page (`state.teller`) last answered. `BASE` is `/` unless `matriarchctl dashboard`
- * serves the page.
  */
 import { spanText } from '../cluster/text/quantities.ts'
 import { incidentText, incidentTitle } from '../diagnostics/incidents/print.ts'
 import { reasonWords } from '../diagnostics/incidents/reasons.ts'
 import { hasLeaderChangedSince, lastMajorIncident, leaderChangedText } from '../diagnostics/incidents/find-incidents.ts'
 import type { Incident } from '../diagnostics/incidents/incident.ts'
-import { otherLosses } from '../diagnostics/status/forecast/takeover-cell.ts'
+import { otherLosses } from '../diagnostics/status/views/member-texts.ts'
 import { byUrgency, type Item, isOutage, itemsOf } from '../diagnostics/status/problems/items.ts'
 import { databaseLine } from '../diagnostics/status/reading/database.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
@@ -101,14 +99,14 @@ function Verdict({ model, state }: { readonly model: Model; readonly state: Clus
   )
 }
 
-/** Says why the cluster is shown as degraded, and what to do. `lacksFailover`: writes would stop if the leader's host were lost. */
+/** Says why the cluster is shown as degraded, and what to do. */
 function degradedText(state: ClusterState): string {
   const { forecasts, lockOwner, problems } = state
-  const lacksFailover = forecasts.some(({ host, writes }) => host === lockOwner && writes === 'stop')
+  const leaderLossStopsWrites = forecasts.some(({ host, writes }) => host === lockOwner && writes === 'stop')
   const next = problems.some(({ severity }) => severity !== 'note')
     ? 'See "To do".'
     : 'Add a server, or accept that by setting expect_redundancy to false.'
-  return `${lacksFailover ? noFailoverText(state) : 'Something needs attention.'} ${next}`
+  return `${leaderLossStopsWrites ? noFailoverText(state) : 'Something needs attention.'} ${next}`
 }
 
 function OtherPages({ state }: { readonly state: ClusterState }) {

@@ -1,5 +1,4 @@
-// The dashboard's two SVG plots over time: the replication lag of each standby, and the rate at which WAL is written. `Scale` is their time axis, and
-// `top` is the value at the upper edge of a plot.
+// The dashboard's two SVG plots over time: the replication lag of each standby, and the rate at which WAL is written.
 
 import type { ComponentChildren } from 'preact'
 import { bytesText } from '../cluster/text/quantities.ts'
@@ -11,7 +10,7 @@ import { Axis, Canvas, overlaps, percentAt, type Scale } from './scale.tsx'
 /** The style sheet has this many pairs of a colour and a dash pattern. */
 const LINES_MAX = 6
 /** The value axis reaches at least this high. Otherwise the trickle of WAL in an idle cluster would fill the plot. */
-const TOP_MIN = 10_000
+const LEAST_AXIS_MAX = 10_000
 
 interface PlotProps {
   readonly scale: Scale
@@ -25,7 +24,7 @@ export function LagPlot({ scale, histories, members }: PlotProps & { readonly me
     .filter(({ points }) => points.length > 0)
   const worst = all.toSorted((a, b) => peakOf(b.points) - peakOf(a.points)).slice(0, LINES_MAX)
   const lines = all.filter((one) => worst.includes(one))
-  const top = axisMaximum(peakOf(worst[0]?.points ?? []))
+  const axisMax = axisMaximum(peakOf(worst[0]?.points ?? []))
   // While there are enough styles for all members, each member keeps its colour whichever lines are shown.
   const styleOf = (name: string, i: number): string =>
     `series s${members.length > LINES_MAX ? i : members.indexOf(name)}`
@@ -33,7 +32,7 @@ export function LagPlot({ scale, histories, members }: PlotProps & { readonly me
     <Plot
       title="Replication lag"
       scale={scale}
-      top={top}
+      axisMax={axisMax}
       unit=""
       isEmpty={lines.length === 0}
       legend={lines.map(({ name, points }, i) => (
@@ -50,7 +49,7 @@ export function LagPlot({ scale, histories, members }: PlotProps & { readonly me
           key={name}
           class={styleOf(name, i)}
           d={splitAtGaps(points)
-            .map((run) => lineOf(run, scale, top))
+            .map((run) => lineOf(run, scale, axisMax))
             .join('')}
         />
       ))}
@@ -60,12 +59,12 @@ export function LagPlot({ scale, histories, members }: PlotProps & { readonly me
 
 export function RatePlot({ scale, histories }: PlotProps) {
   const points = walRate(histories).filter((one) => overlaps(one, scale))
-  const top = axisMaximum(peakOf(points))
+  const axisMax = axisMaximum(peakOf(points))
   return (
     <Plot
       title="WAL rate"
       scale={scale}
-      top={top}
+      axisMax={axisMax}
       unit="/s"
       isEmpty={points.length === 0}
       legend={<li>{readout(points, scale, '/s')}</li>}
@@ -73,7 +72,7 @@ export function RatePlot({ scale, histories }: PlotProps) {
       <path
         class="area"
         d={splitAtGaps(points)
-          .map((run) => areaOf(run, scale, top))
+          .map((run) => areaOf(run, scale, axisMax))
           .join('')}
       />
     </Plot>
@@ -83,13 +82,13 @@ export function RatePlot({ scale, histories }: PlotProps) {
 function Plot(props: {
   readonly title: string
   readonly scale: Scale
-  readonly top: number
+  readonly axisMax: number
   readonly unit: string
   readonly isEmpty: boolean
   readonly legend: ComponentChildren
   readonly children: ComponentChildren
 }) {
-  const { title, scale, top, unit, isEmpty, legend, children } = props
+  const { title, scale, axisMax, unit, isEmpty, legend, children } = props
   const emptyText =
     currentModel().histories.size === 0 ? 'no member has sent its samples yet' : 'no samples in this period'
   return (
@@ -99,7 +98,7 @@ function Plot(props: {
         <ul class="legend">{isEmpty ? <li>{emptyText}</li> : legend}</ul>
       </figcaption>
       <div class="levels" aria-hidden="true">
-        {[top, top / 2, 0].map((value) => (
+        {[axisMax, axisMax / 2, 0].map((value) => (
           <span key={value}>{value === 0 ? '0' : bytesText(value).replace('.0', '') + unit}</span>
         ))}
       </div>
@@ -121,7 +120,7 @@ function peakOf(points: readonly Point[]): number {
 
 /** Returns the top of the value axis: a round number that is at least the peak, and whose half is round too. */
 function axisMaximum(peak: number): number {
-  const power = 10 ** Math.floor(Math.log10(Math.max(peak, TOP_MIN)))
+  const power = 10 ** Math.floor(Math.log10(Math.max(peak, LEAST_AXIS_MAX)))
   return ([1, 2, 4, 6].find((factor) => factor * power >= peak) ?? 10) * power
 }
 
@@ -145,18 +144,18 @@ function splitAtGaps(points: readonly Point[]): readonly (readonly Point[])[] {
 }
 
 /** Returns the y coordinate of a value. Zero lies just above the lower edge, so that a line at zero stays visible. */
-function heightOf(value: number, top: number): string {
-  return (99 - (value / top) * 98).toFixed(1)
+function heightOf(value: number, axisMax: number): string {
+  return (99 - (value / axisMax) * 98).toFixed(1)
 }
 
 /** Returns the SVG path of a line through the points. */
-function lineOf(run: readonly Point[], scale: Scale, top: number): string {
-  const corners = run.map(({ until, value }) => `${percentAt(scale, until)} ${heightOf(value, top)}`)
-  return `M${percentAt(scale, run[0]?.from ?? 0)} ${heightOf(run[0]?.value ?? 0, top)}L${corners.join('L')}`
+function lineOf(run: readonly Point[], scale: Scale, axisMax: number): string {
+  const corners = run.map(({ until, value }) => `${percentAt(scale, until)} ${heightOf(value, axisMax)}`)
+  return `M${percentAt(scale, run[0]?.from ?? 0)} ${heightOf(run[0]?.value ?? 0, axisMax)}L${corners.join('L')}`
 }
 
 /** Returns the SVG path of the area under the points, drawn as steps. Its base at y = 102 lies just outside the plot. */
-function areaOf(run: readonly Point[], scale: Scale, top: number): string {
-  const steps = run.map(({ until, value }) => `V${heightOf(value, top)}H${percentAt(scale, until)}`)
+function areaOf(run: readonly Point[], scale: Scale, axisMax: number): string {
+  const steps = run.map(({ until, value }) => `V${heightOf(value, axisMax)}H${percentAt(scale, until)}`)
   return `M${percentAt(scale, run[0]?.from ?? 0)} 102${steps.join('')}V102`
 }

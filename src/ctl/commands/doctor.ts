@@ -6,11 +6,11 @@ import { raftAddressOf } from '../../cluster/keys/member.ts'
 import { isReporting } from '../../cluster/keys/tags.ts'
 import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { object, read } from '../../cluster/text/schema.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { type DoctorFacts, type Finding, findingsOf } from '../../diagnostics/doctor/findings.ts'
-import { readCheckup } from '../../diagnostics/doctor/read-checkup.ts'
 import type { MemberState } from '../../diagnostics/status/state.ts'
-import type { Checkup } from '../../ports/checkup.ts'
+import { Checkup } from '../../ports/checkup.ts'
 import { wrap } from '../../terminal/width.ts'
 import { defineCommand, GROUP_OPTION, JSON_OPTION, optional, text } from '../cli/command.ts'
 import { clusterName, groupOrConfigured, type KeyTreeId, tryStore } from '../dcs/reading.ts'
@@ -118,7 +118,8 @@ async function checkupOf(session: Session, { name, apiUrl, answers }: MemberStat
   if (answer.kind !== 'answered') return answer.reason
   if (answer.status !== 200 && answer.status !== 503)
     return `its agent answers ${answer.status}, ${inOneLine(answerText(answer.body), 200)}`
-  return readCheckup(parseJson(answer.body)) ?? 'its agent is Patroni'
+  // Patroni answers an unknown path with its status.
+  return read(object({ checkup: Checkup }), parseJson(answer.body))?.checkup ?? 'its agent is Patroni'
 }
 
 function fastFailoverText(fastFailover: string | undefined, width = 80): string {

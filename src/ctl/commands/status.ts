@@ -12,7 +12,7 @@ import {
   withHarmlessLossesAsNotes,
 } from '../../diagnostics/status/problems/diverged-commits.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
-import { isAsIntended, VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
+import { servesClients, VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
 import { noDcsAccessField, noDcsAccessNotice } from '../application-host/router-file.ts'
 import { defineCommand, GROUP_OPTION, JSON_OPTION, optional } from '../cli/command.ts'
 import { clusterName, groupOrConfigured, tryStore } from '../dcs/reading.ts'
@@ -60,7 +60,7 @@ export default defineCommand({
       const recent = incidents.stories.filter(({ until }) => until >= state.at - INCIDENT_WINDOW_MS)
       // While the cluster works as intended, incidents in which a member merely stayed out of an election are not shown.
       const last = lastMajorIncident(
-        isAsIntended(state.verdict) ? recent.filter((one) => !isRefusalToLead(one)) : recent,
+        servesClients(state.verdict) ? recent.filter((one) => !isRefusalToLead(one)) : recent,
       )
       session.exitWith(exitCode(state))
       const groupNotice = group === null ? '' : `This is Citus group ${group}; --group shows another.\n`

@@ -1,6 +1,5 @@
 /*
- * The kubectl plugin's dashboard: the list of a namespace's clusters, and the page of one cluster. A cluster's `tone` is its health, which gives its
- * colour and sign.
+ * The kubectl plugin's dashboard: the list of a namespace's clusters, and the page of one cluster.
  */
 import type { ManagedCluster, Overview } from '../../diagnostics/kubernetes/overview.ts'
 import { Diagram } from '../diagram.tsx'

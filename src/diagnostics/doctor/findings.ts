@@ -38,7 +38,7 @@ interface Cluster {
   readonly state: DoctorFacts['state']
   readonly members: readonly ExaminedMember[]
   /** The member with which the others are compared. It is the leader, if the leader has answered. */
-  readonly model: ExaminedMember
+  readonly reference: ExaminedMember
 }
 
 /** A replica with less than this share of the leader's memory or disk is too small. */
@@ -67,9 +67,9 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
     if (typeof server === 'string') found.push({ ...notChecked(server), member: member.name })
     else if (typeof checkup !== 'string') members.push({ ...member, ...checkup, server })
   }
-  const model = members.find(({ isLeader }) => isLeader) ?? members[0]
-  if (model) {
-    const cluster = { state, members, model }
+  const reference = members.find(({ isLeader }) => isLeader) ?? members[0]
+  if (reference) {
+    const cluster = { state, members, reference }
     found.push(...CLUSTER_CHECKS.flatMap((check) => check(cluster) || []).map((one) => ({ ...one, member: null })))
     for (const one of members)
       found.push(
@@ -86,7 +86,7 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
     found.some((one) => one.code === (REPEATS[reason] ?? reason) && (member ?? one.member) === one.member)
   const isLeftOut = (one: Problem): boolean =>
     isRepeated(one) ||
-    (one.reason === 'local_commits' && state.settings.sync !== 'off' && Boolean(model?.local_commit_sources.length)) ||
+    (one.reason === 'local_commits' && state.settings.sync !== 'off' && Boolean(reference?.local_commit_sources.length)) ||
     (outage ? one.reason === 'bad_verdict' : state.members.some(({ name, answers }) => name === one.member && !answers))
   return [
     ...(outage ? [outage] : []),
@@ -160,41 +160,41 @@ function notChecked(what: string): DoctorFinding {
   return doctorFinding('not_checked', { what, advice })
 }
 
-function missingBackups({ members, model }: Cluster): DoctorFinding | false {
+function missingBackups({ members, reference }: Cluster): DoctorFinding | false {
   // A repository with a `problem` is reported for its member.
   const isKnown = members.some(
     ({ repository }) => repository && (repository.backups > 0 || repository.problem !== null),
   )
-  if (model.is_standby_cluster || isKnown) return false
-  if (!model.repository)
-    return doctorFinding('no_backup', model.server.archives_wal ? 'only archiving' : 'no archiving')
+  if (reference.is_standby_cluster || isKnown) return false
+  if (!reference.repository)
+    return doctorFinding('no_backup', reference.server.archives_wal ? 'only archiving' : 'no archiving')
   const mayBeUnreachable =
     members.every(({ repository }) => repository?.lacks_stanza) ||
     members.some(({ problems }) => problems.some(({ code }) => code === 'archive_fails'))
   return doctorFinding('no_backup', mayBeUnreachable ? 'repository out of reach' : 'repository empty')
 }
 
-function slotsOnlyOnModel({ state, members, model }: Cluster): DoctorFinding | false {
-  const replicas = members.filter((one) => one !== model)
+function slotsOnlyOnReference({ state, members, reference }: Cluster): DoctorFinding | false {
+  const replicas = members.filter((one) => one !== reference)
   const known = [
     ...state.members.map(({ name }) => slotName(name)),
     ...replicas.flatMap(({ server }) => server.physical_slots),
   ]
-  const slots = model.server.physical_slots.filter((slot) => !known.includes(slot))
+  const slots = reference.server.physical_slots.filter((slot) => !known.includes(slot))
   return (
-    replicas.length > 0 && slots.length > 0 && doctorFinding('physical_slot_unmanaged', { model: model.name, slots })
+    replicas.length > 0 && slots.length > 0 && doctorFinding('physical_slot_unmanaged', { model: reference.name, slots })
   )
 }
 
 const CLUSTER_CHECKS: readonly ((cluster: Cluster) => DoctorFinding | false)[] = [
   missingBackups,
   ({
-    model: {
+    reference: {
       server: { unlogged_tables: tables },
     },
   }) => tables.length > 0 && doctorFinding('unlogged_tables', { tables }),
-  slotsOnlyOnModel,
-  ({ state, model: { local_commit_sources: sources } }) =>
+  slotsOnlyOnReference,
+  ({ state, reference: { local_commit_sources: sources } }) =>
     state.settings.sync !== 'off' &&
     sources.length > 0 &&
     doctorFinding('unsafe_setting', { is: 'local commit', sources }),
@@ -203,13 +203,13 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => DoctorFinding | false)[] =
 
 const DURABILITY = ['fsync', 'full_page_writes']
 
-function smallerThanModel(member: ExaminedMember, { model }: Cluster): readonly DoctorFinding[] {
+function smallerThanReference(member: ExaminedMember, { reference }: Cluster): readonly DoctorFinding[] {
   return (['memory', 'data', 'wal'] as const).flatMap((what) => {
-    const [bytes, modelBytes] = [sizeOf(member, what), sizeOf(model, what)]
+    const [bytes, modelBytes] = [sizeOf(member, what), sizeOf(reference, what)]
     // WAL space is compared only if one of the two has a separate WAL disk. Otherwise the finding would repeat that of the data disk.
-    const isOwnDisk = what !== 'wal' || [member, model].some(({ disks }) => disks.some(({ of }) => of === 'wal'))
+    const isOwnDisk = what !== 'wal' || [member, reference].some(({ disks }) => disks.some(({ of }) => of === 'wal'))
     if (bytes === null || modelBytes === null || bytes >= modelBytes * MIN_SIZE_SHARE || !isOwnDisk) return []
-    const size = { bytes, model: model.name, modelBytes }
+    const size = { bytes, model: reference.name, modelBytes }
     if (what === 'memory') return doctorFinding('less_memory', size)
     return doctorFinding('less_disk', { ...size, of: what === 'wal' ? 'WAL' : what })
   })
@@ -225,11 +225,11 @@ function unsafeSettings({ server: { settings } }: ExaminedMember): readonly Doct
   ]
 }
 
-function differingSettings({ server }: ExaminedMember, { model }: Cluster): readonly DoctorFinding[] {
-  return Object.entries(model.server.settings).flatMap(([name, modelValue]) => {
+function differingSettings({ server }: ExaminedMember, { reference }: Cluster): readonly DoctorFinding[] {
+  return Object.entries(reference.server.settings).flatMap(([name, modelValue]) => {
     const value = server.settings[name] ?? modelValue
     if (value === modelValue || DURABILITY.includes(name)) return []
-    return doctorFinding('setting_differs', { name, value, model: model.name, modelValue })
+    return doctorFinding('setting_differs', { name, value, model: reference.name, modelValue })
   })
 }
 
@@ -245,10 +245,10 @@ const MEMBER_CHECKS: readonly ((
 ) => DoctorFinding | readonly DoctorFinding[] | false)[] = [
   ({ server }) => server.unchecked.length > 0 && notChecked(firstNames(server.unchecked)),
   ({ memory_bytes }) => memory_bytes === null && notChecked('the memory of its host'),
-  ({ server: { version } }, { model }) =>
-    version !== model.server.version &&
-    doctorFinding('minor_version', { version, model: model.name, modelVersion: model.server.version }),
-  smallerThanModel,
+  ({ server: { version } }, { reference }) =>
+    version !== reference.server.version &&
+    doctorFinding('minor_version', { version, model: reference.name, modelVersion: reference.server.version }),
+  smallerThanReference,
   unsafeSettings,
   differingSettings,
   ({ server: { unlisted_plugins: plugins } }) => plugins.length > 0 && doctorFinding('plugin_not_allowed', { plugins }),
@@ -261,9 +261,9 @@ const MEMBER_CHECKS: readonly ((
         'Give that role a password, put it into postgresql.authentication on every member, and admit the role from the other members in pg_hba.conf.',
     }),
   ({ is_fenced }) => !is_fenced && doctorFinding('not_fenced', null),
-  ({ server, repository, is_standby_cluster }, { model }) =>
+  ({ server, repository, is_standby_cluster }, { reference }) =>
     !server.archives_wal &&
-    (model.server.archives_wal || (repository !== null && !is_standby_cluster)) &&
+    (reference.server.archives_wal || (repository !== null && !is_standby_cluster)) &&
     doctorFinding('archive_access', { error: null }),
   unusableRepository,
 ]

@@ -17,8 +17,8 @@ export type VerdictCode = keyof typeof VERDICTS
 /** A code that only a newer agent knows counts as `not-known`. */
 export const VerdictCode = or(v.picklist(Object.keys(VERDICTS) as VerdictCode[]), 'not-known')
 
-/** The cluster serves its clients as it is meant to. */
-export function isAsIntended({ code }: Verdict): boolean {
+/** A standby cluster counts too, because it is read-only by design. */
+export function servesClients({ code }: Verdict): boolean {
   return code === 'writable' || code === 'follows'
 }
 

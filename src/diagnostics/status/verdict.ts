@@ -20,7 +20,7 @@ import {
   successors,
 } from './facts.ts'
 import { isDataDiskFull } from './problems/disks.ts'
-import { sharedProblem } from './problems/outsiders.ts'
+import { sharedProblem } from './problems/shared-problems.ts'
 import { failoverWords, hasStall } from './problems/stalls.ts'
 import type { ReportedWait } from './reading/member-document.ts'
 import type { Verdict, VerdictCode } from './verdict-codes.ts'
@@ -28,9 +28,6 @@ import type { Verdict, VerdictCode } from './verdict-codes.ts'
 /*
  * Decides the first line of `matriarchctl status`: whether clients can write, and a sentence that says why. The rules go from two primaries, through
  * the cases in which the lock holder has answered (`leaderRule`), to those in which it has not, or the lock is free.
- *
- * The facts were gathered by one member, the `teller`. Each member's `report` is its agent's answer to the teller: a member with one is "heard", and
- * one without is "silent". In a report, `inRecovery` is `null` if the agent could not query its PostgreSQL. The store is the DCS.
  */
 
 /** One rule of the table. `judge` returns `null` if the rule does not apply. */
@@ -190,15 +187,14 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   leaderRule('strict synchronous mode has no standby', ({ name, report }, { settings }) => {
     if (syncMode(settings) === 'off' || !settings.synchronousModeStrict || settings.paused || report.hasSyncStandby)
       return null
-    // The server's `synchronous_standby_names`, or `undefined` if the agent does not report it.
-    const names = report.commitSettings?.standbyNames
-    if (names === '')
+    const standbyNames = report.commitSettings?.standbyNames
+    if (standbyNames === '')
       return say(
         'writable',
         `${name} leads. Commits wait for no standby despite synchronous_mode_strict: synchronous_standby_names is empty.`,
       )
     const alone = `${name} leads. No synchronous standby is connected`
-    return names === undefined
+    return standbyNames === undefined
       ? say('not-known', `${alone}, and it does not report whether commits wait for one.`)
       : say('commits-wait', `${alone}, and synchronous_mode_strict makes commits wait for one.`)
   }),
@@ -264,61 +260,23 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     },
   },
   {
-    // This rule first makes sure that there is no primary. The first case that applies then says why, or which member will take over.
     name: 'no member is a primary',
     judge(facts) {
-      const heard = answeringMembers(facts)
+      const answering = answeringMembers(facts)
       const owner = lockOwner(facts.view)
-      // A member that waits because a primary may still run makes the verdict unknown.
-      const waitingMember =
-        owner === null &&
-        heard.find(
-          ({ report }) =>
-            report.wait?.name === 'living primary' || (report.wait?.name === 'old lease' && report.isStreaming),
-        )
-      if (waitingMember && waitingMember.report.wait)
+      const waitingForPrimary = answering.find(
+        ({ report }) =>
+          report.wait?.name === 'living primary' || (report.wait?.name === 'old lease' && report.isStreaming),
+      )
+      if (owner === null && waitingForPrimary?.report.wait)
         return say(
           'not-known',
-          `No member has the leader lock. ${waitWords(waitingMember.name, waitingMember.report.wait)}`,
+          `No member has the leader lock. ${waitWords(waitingForPrimary.name, waitingForPrimary.report.wait)}`,
         )
-      // It is certain that no primary exists if all members have answered, or if the lock is surely free and no standby receives WAL. An unheard lock
-      // holder is left to the next rules.
-      const isSure = heard.length === facts.members.length || (isLockSurelyFree(facts) && !receivesWal(facts))
-      if (!isSure || (owner !== null && !heard.some(({ name }) => name === owner))) return null
-      // The key `initialize` is missing before a bootstrap, and empty during one.
-      if (facts.view.initialize === null && sharedProblem(facts, 'bootstrap_waits'))
-        return say('no-primary', 'The DCS has no cluster, and none is created yet.')
-      if (facts.view.initialize === null || facts.view.initialize === '')
-        return say('no-primary', 'The cluster is being initialized: no member has data yet.')
-      if (sharedProblem(facts, 'site_replaced'))
-        return say('no-primary', 'The partner site was promoted, so this site stays closed.')
-      if (sharedProblem(facts, 'site_held'))
-        return say('no-primary', 'The partner site may have been promoted, so this site stays closed.')
-      const next = successors(facts)
-      if (facts.settings.paused) return say('no-primary', 'No member takes over by itself.')
-      if (!heard.some(({ name }) => hasRecentDcsContact(facts, name)))
-        return say('no-primary', 'No member can take or renew the leader lock until the DCS answers again.')
-      const last = lastLeaderOf(facts.view)
-      const renamed = next.length === 0 ? renamedLastLeader(facts) : null
-      if (renamed) return say('no-primary', `${last} led last, and its address now answers as ${renamed}.`)
-      // `shutdownLsn` shows a clean shutdown. That is mentioned only if the last leader may still have the WAL that the others lack.
-      const hasLastLeaderNoData =
-        heard.some((one) => one.name === last && hasNoData(one)) || facts.members.every(hasNoData)
-      if (next.length === 0 && facts.view.status.shutdownLsn !== undefined && !hasLastLeaderNoData)
-        return say(
-          'no-primary',
-          `${last ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL.`,
-        )
-      const first = heard.find(({ name }) => name === next[0])
-      if (first?.report.wait)
-        return say('no-primary', `No member has the leader lock. ${waitWords(first.name, first.report.wait)}`)
-      // An agent that has just started or reached the DCS again waits for a peer lease to end, and in asynchronous mode for returning members that
-      // may have more WAL.
-      const mayWait = facts.settings.peerLeaseMs !== null || syncMode(facts.settings) === 'off'
-      const when = mayWait ? 'now, or within ttl if it has just started or reached the DCS again' : 'now'
-      return next.length > 0
-        ? say('no-primary', `No member has the leader lock. ${namesText(next, 'or')} can take over by itself ${when}.`)
-        : say('no-primary', 'No member has the leader lock, and no member may take over.')
+      const isSure = answering.length === facts.members.length || (isLockSurelyFree(facts) && !receivesWal(facts))
+      // A lock holder that does not answer is left to the next rules.
+      if (!isSure || (owner !== null && !answering.some(({ name }) => name === owner))) return null
+      return say('no-primary', whyNoPrimary(facts))
     },
   },
   {
@@ -361,17 +319,49 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   },
 ]
 
+/** The first case that applies says why there is no primary, or which member will take over. */
+function whyNoPrimary(facts: ClusterFacts): string {
+  const { view, settings, members } = facts
+  const answering = answeringMembers(facts)
+  // The key `initialize` is missing before a bootstrap, and empty during one.
+  if (view.initialize === null && sharedProblem(facts, 'bootstrap_waits'))
+    return 'The DCS has no cluster, and none is created yet.'
+  if (!view.initialize) return 'The cluster is being initialized: no member has data yet.'
+  if (sharedProblem(facts, 'site_replaced')) return 'The partner site was promoted, so this site stays closed.'
+  if (sharedProblem(facts, 'site_held')) return 'The partner site may have been promoted, so this site stays closed.'
+  if (settings.paused) return 'No member takes over by itself.'
+  if (!answering.some(({ name }) => hasRecentDcsContact(facts, name)))
+    return 'No member can take or renew the leader lock until the DCS answers again.'
+  const next = successors(facts)
+  if (next.length === 0) {
+    const [last, renamed] = [lastLeaderOf(view), renamedLastLeader(facts)]
+    if (renamed) return `${last} led last, and its address now answers as ${renamed}.`
+    // A clean shutdown is mentioned only if the last leader may still have the WAL that the others lack.
+    const hasLastLeaderNoData = answering.some((one) => one.name === last && hasNoData(one)) || members.every(hasNoData)
+    return view.status.shutdownLsn !== undefined && !hasLastLeaderNoData
+      ? `${last ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL.`
+      : 'No member has the leader lock, and no member may take over.'
+  }
+  const first = answering.find(({ name }) => name === next[0])
+  if (first?.report.wait) return `No member has the leader lock. ${waitWords(first.name, first.report.wait)}`
+  // An agent that has just started or reached the DCS again waits for a peer lease to end, and in asynchronous mode for returning members that may
+  // have more WAL.
+  const mayWait = settings.peerLeaseMs !== null || syncMode(settings) === 'off'
+  const when = mayWait ? 'now, or within ttl if it has just started or reached the DCS again' : 'now'
+  return `No member has the leader lock. ${namesText(next, 'or')} can take over by itself ${when}.`
+}
+
 /** Names every server that takes writes, and the member that has the lock. */
 export function primariesOf(facts: ClusterFacts): {
   readonly primaries: readonly string[]
   readonly leader: string | null
 } {
   const silentOwner = facts.silentOwner === 'primary' ? lockOwner(facts.view) : null
-  const heard = answeringMembers(facts)
+  const answering = answeringMembers(facts)
     .filter(isPrimary)
     .map(({ name }) => name)
   return {
-    primaries: [...(silentOwner === null ? [] : [silentOwner]), ...heard, ...primariesWithoutAgent(facts)],
+    primaries: [...(silentOwner === null ? [] : [silentOwner]), ...answering, ...primariesWithoutAgent(facts)],
     leader: leaderOf(facts)?.name ?? silentOwner,
   }
 }
@@ -434,7 +424,7 @@ function receivesWal(facts: ClusterFacts): boolean {
   return answeringMembers(facts).some(({ report }) => report.inRecovery === true && report.isStreaming)
 }
 
-/** Says what happens when the lock of a silent leader expires. `successors` are the members that could then take over. */
+/** Says what happens when the lock of a silent leader expires. */
 function afterLockExpiryText(facts: ClusterFacts, silentForMs: number | null): string {
   const { settings } = facts
   if (settings.paused) return ''

@@ -33,7 +33,7 @@ export interface Action {
   }
 }
 
-/** The buttons for the whole cluster: pause or resume, and the cancellation of a scheduled switchover (`planned`). */
+/** The buttons for the whole cluster: pause or resume, and the cancellation of a scheduled switchover. */
 export function clusterActions({ scope, settings, planned }: ClusterState): readonly Action[] {
   const pause: Action = settings.paused
     ? {
@@ -64,7 +64,7 @@ export function clusterActions({ scope, settings, planned }: ClusterState): read
   return [pause, cancel]
 }
 
-/** The buttons for one member. `member.answers` says whether its agent answers. */
+/** The buttons for one member. */
 export function memberActions(state: ClusterState, member: MemberState): readonly Action[] {
   const { scope } = state
   const { name } = member
@@ -73,8 +73,6 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
   // In quorum mode a standby that is no voter can win an election, but a switchover to it is refused. Without synchronous replication `state.sync` is
   // `null`, and every standby passes.
   const isVoter = state.sync?.voters.some((voter) => voter.toLowerCase() === name.toLowerCase()) ?? true
-  // `takeover.can` is the forecast of `status` that the member could become the leader. It is false for a member with a defect, such as a missing
-  // library.
   if (member.takeover?.can && leader && isVoter)
     actions.push({
       name: 'switchover',

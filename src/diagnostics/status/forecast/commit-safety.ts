@@ -9,14 +9,12 @@ import { type AnsweringMember, answeringMembers, type ClusterFacts } from '../fa
 
 /* A synchronous mode alone does not prove that a failover loses no commit. This file checks the settings and versions on which that depends. */
 
-export const NO_LOSS = 'no commit is lost'
-
-/** What a failover to one of `successors` means for acknowledged commits, in a synchronous mode. */
-export function synchronousLossText(
+/** Says how a failover to one of `successors` may lose acknowledged commits despite a synchronous mode; `null`: it loses none. */
+export function synchronousLossRisk(
   facts: ClusterFacts,
   leader: AnsweringMember,
   successors: readonly string[],
-): string {
+): string | null {
   const involved = [leader, ...answeringMembers(facts).filter(({ name }) => successors.includes(name))]
   const withoutFsync = involved.filter(({ report }) => report.commitSettings?.fsync === false).map(({ name }) => name)
   const names = leader.report.commitSettings?.standbyNames
@@ -37,13 +35,12 @@ export function synchronousLossText(
     return `whether commits are lost is unknown, because ${withoutSettings.name} does not report its settings`
   const library = leader.report.commitSettings?.commitWait
   const risk = library ? cancelRisk(leader.name, library)?.text : `${leader.name} runs a release before 6.0`
-  return risk === undefined ? NO_LOSS : `a commit that its client has cancelled may be lost, because ${risk}`
+  return risk === undefined ? null : `a commit that its client has cancelled may be lost, because ${risk}`
 }
 
 /**
  * Whether the primary's settings ensure that no commit is acknowledged before it is on a standby that an election would find.
- * Besides a named standby, that needs `fsync`, no default of `synchronous_commit` that skips standbys, and no voter that runs Patroni or an old
- * release.
+ * Besides a named standby, that needs `fsync`, no default of `synchronous_commit` that skips standbys, and no voter that runs Patroni.
  */
 export function doCommitsWait({ fsync, standbyNames, localCommitSources }: CommitSettings, cluster: Cluster): boolean {
   const hasStandbys = Boolean(parseStandbyNames(standbyNames)?.count)

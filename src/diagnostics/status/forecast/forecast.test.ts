@@ -11,7 +11,7 @@ import { readState } from '../reading/read-state.ts'
 import { readReport } from '../reading/report.ts'
 import { type ClusterState, clusterStateOf } from '../state.ts'
 import { withoutRemoved } from '../store/raft-group.ts'
-import { otherLosses, takeoverCell } from './takeover-cell.ts'
+import { otherLosses, takeoverCell } from '../views/member-texts.ts'
 
 interface Scene {
   readonly servers?: readonly string[]

@@ -14,8 +14,6 @@ import {
   outcomeOfHostLoss,
 } from '../../../ha/leadership/succession/outcome.ts'
 
-export const QUORUM_KEPT = 'the DCS keeps its quorum'
-
 /** The hosts whose loss is forecast: the servers, and the voters of the DCS unless that runs elsewhere. */
 export function hostsOf({ servers, voters }: Layout): readonly string[] {
   return voters?.isExternal ? servers : [...new Set([...servers, ...(voters?.present ?? [])])]

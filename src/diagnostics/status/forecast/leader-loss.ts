@@ -1,7 +1,6 @@
 /**
  * Tells for `status` what would happen if one host of the running cluster were lost now: who would lead, whether writes would go on, and which
- * commits would be lost. Where the facts do not settle that, the outcome is "unknown", and a "doubt" is the reason why. A "heard" member is one whose
- * agent has answered, and a "successor" is a standby that is fit to take over.
+ * commits would be lost. Where the facts do not settle that, the outcome is "unknown".
  */
 
 import { memberNamed } from '../../../cluster/keys/view.ts'
@@ -25,14 +24,14 @@ import {
   type SeenMember,
   successors,
 } from '../facts.ts'
-import { mayRealDataBeOutside } from '../problems/outsiders.ts'
+import { mayRealDataBeOutside } from '../problems/shared-problems.ts'
 import { outdatedStandbyRisk } from '../problems/pending-restart.ts'
 import { type Forecast } from '../reading/read-state.ts'
-import { hostAt, votesOf } from '../store/raft-group.ts'
+import { hostAt, raftVotersOf } from '../store/raft-group.ts'
 import { dcsQuorumCaveat } from '../store/store-servers.ts'
 import { verdictOf } from '../verdict.ts'
-import { isAsIntended } from '../verdict-codes.ts'
-import { NO_LOSS, synchronousLossText } from './commit-safety.ts'
+import { servesClients } from '../verdict-codes.ts'
+import { synchronousLossRisk } from './commit-safety.ts'
 import { failoverDelay } from './fast-failover.ts'
 import { hostsOf } from './forecast.ts'
 import { networkDelay } from './network-delay.ts'
@@ -56,20 +55,19 @@ const PAUSED = 'the cluster is paused'
 export function layoutOf(facts: ClusterFacts): Layout | null {
   const leader = leaderOf(facts)
   if (leader === null) return null
-  const heard = answeringMembers(facts)
-  const streams = (name: string): boolean => heard.some((one) => one.name === name && one.report.isStreaming)
-  const isLate = (name: string): boolean => heard.some((one) => one.name === name && followsLate(one))
-  const votes = votesOf(facts)
+  const answering = answeringMembers(facts)
+  const streams = (name: string): boolean => answering.some((one) => one.name === name && one.report.isStreaming)
+  const isLate = (name: string): boolean => answering.some((one) => one.name === name && followsLate(one))
+  const raftVoters = raftVotersOf(facts)
   const likelyWinners = winners(facts)
   return {
     settings: facts.settings,
     leader: leader.name,
     servers: heard.map(({ name }) => name),
-    // `votes` exists only with the embedded Raft. Otherwise the voters are the servers of the external DCS, as far as they are known.
-    voters: votes
+    voters: raftVoters
       ? {
-          present: votes.present.map((one) => hostAt(facts, one)),
-          total: votes.present.length + votes.absent.length,
+          present: raftVoters.present.map((one) => hostAt(facts, one)),
+          total: raftVoters.present.length + raftVoters.absent.length,
         }
       : storeVoters(facts.storeServers, facts.view.members),
     // A successor that would lose the election now counts only if it streams, and so can catch up.
@@ -90,7 +88,7 @@ function winners(facts: ClusterFacts): readonly string[] {
   return successors(facts).filter((name) => !facts.candidates.some(({ member, yields }) => member === name && yields))
 }
 
-/** Returns one forecast for each host. `provided` is a condition on an external DCS, without which writes would not continue. */
+/** Returns one forecast for each host. */
 export function forecastsOf(facts: ClusterFacts): readonly Forecast[] {
   const [leader, layout] = [leaderOf(facts), layoutOf(facts)]
   if (leader && layout)
@@ -117,12 +115,11 @@ function forecastOf(
 ): Omit<Forecast, 'provided'> {
   const isLeader = host === leader.name
   if (isLeader && facts.settings.paused) return { host, leaders: [], writes: 'stop', because: PAUSED, lostBytes: null }
-  // `writers` are the possible leaders that could also commit, and `obstacle` is what would stop the writes of the others, or of all.
   const { leaders: possibleLeaders, writers, obstacle } = outcomeOfHostLoss(layout, host)
   // If the leader is lost, the forecast names only those possible leaders that would win with the present WAL positions.
   const leaders = isLeader ? winners(facts).filter((name) => possibleLeaders.includes(name)) : possibleLeaders
   const blocked = possibleLeaders.filter((name) => !writers.includes(name))
-  const doubt =
+  const whyUnknown =
     whyForecastIsUnknown(facts, layout, leader, host) ??
     (obstacle !== null && writers.length > 0
       ? `writes stop if ${namesText(blocked, 'or')} wins the election: ${obstacleText(layout, obstacle)}`
@@ -130,8 +127,8 @@ function forecastOf(
     (possibleLeaders.length > 0 && leaders.length === 0
       ? 'no member wins the election with the present WAL positions'
       : null)
-  if (doubt !== null) {
-    const because = obstacle === 'no quorum' ? `${doubt}; as it stands, ${obstacleText(layout, obstacle)}` : doubt
+  if (whyUnknown !== null) {
+    const because = obstacle === 'no quorum' ? `${whyUnknown}; as it stands, ${obstacleText(layout, obstacle)}` : whyUnknown
     return { host, leaders, writes: 'unknown', because, lostBytes: null }
   }
   const lostBytes = isLeader ? (leaders.length === 0 ? null : lossOf(facts, leader, leaders).bytes) : 0
@@ -148,13 +145,13 @@ function whyForecastIsUnknown(
   lost: string,
 ): string | null {
   const { members, settings } = facts
-  const votes = votesOf(facts)
+  const raftVoters = raftVotersOf(facts)
   // A member that publishes no Raft address may be a voter or not.
   const isVoteUnknown = answeringMembers(facts).some(
     ({ name, raftAddress }) => name === lost && raftAddress === undefined,
   )
   if (mayRealDataBeOutside(facts)) return 'a host outside the cluster may hold the real data'
-  if (votes && votes.present.length === votes.needed && isVoteUnknown)
+  if (raftVoters && raftVoters.present.length === raftVoters.needed && isVoteUnknown)
     return `the Raft group has no spare voter and ${lost} does not report whether it votes`
   const leaderStays = lost !== leader.name
   if (leaderStays && leader.report.holdsLock === null) return `${leader.name} runs Patroni or an older release`
@@ -162,7 +159,7 @@ function whyForecastIsUnknown(
   if (isQuorumSurelyLost(facts, layout, lost)) return null
   // A leader that needs neither a Raft majority nor a synchronous standby depends on no other member.
   const isSelfSufficient =
-    leaderStays && !votes && standbysNeeded(settings) === 0 && ownNamesText(facts, leader.name) === null
+    leaderStays && !raftVoters && standbysNeeded(settings) === 0 && ownNamesText(facts, leader.name) === null
   const survivors = isSelfSufficient ? [leader] : members.filter(({ name }) => name !== lost)
   const doubts = survivors.flatMap((member) => {
     const doubt = whyMemberIsUnsettled(facts, member) ?? (leaderStays ? null : whyVerdictMayChange(facts, member.name))
@@ -178,7 +175,7 @@ function whyForecastIsUnknown(
       : (brokenLinks(facts)[0] ??
         whyCommitsMayNotResume(facts, leader.name) ??
         outdatedStandbyRisk(facts, leader.name))) ??
-    (!leaderStays || isAsIntended(verdictOf(facts)) ? null : `${leader.name} is not known to take writes now`)
+    (!leaderStays || servesClients(verdictOf(facts)) ? null : `${leader.name} is not known to take writes now`)
   )
 }
 
@@ -218,7 +215,7 @@ export function leaderLossText(facts: ClusterFacts): string | null {
   const { leaders, writes, because } = forecastOf(facts, layout, leader, leader.name)
   if (writes !== 'unknown' && layout.successors.length === 0) return null
   const start = `If ${leader.name} were lost now:`
-  if (because === PAUSED) return `${start} no automatic failover, because ${because}.`
+  if (facts.settings.paused) return `${start} no automatic failover, because ${because}.`
   const names = namesText(leaders, 'or')
   // If the new leader would lack a synchronous standby, the text adds why: standbys cannot log in to it, or would follow it late.
   const lacksStandby = outcomeOfHostLoss(layout, leader.name).obstacle === 'no standby'
@@ -243,8 +240,8 @@ function lossOf(
   leaders: readonly string[],
 ): { readonly bytes: number | null; readonly text: string } {
   if (syncMode(facts.settings) !== 'off') {
-    const text = synchronousLossText(facts, leader, leaders)
-    return { bytes: text === NO_LOSS ? 0 : null, text }
+    const risk = synchronousLossRisk(facts, leader, leaders)
+    return risk === null ? { bytes: 0, text: 'no commit is lost' } : { bytes: null, text: risk }
   }
   const offHistory = answeringMembers(facts).find(
     ({ name, report }) => leaders.includes(name) && !followsHistory(facts, report, leader.report),

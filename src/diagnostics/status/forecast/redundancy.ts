@@ -1,7 +1,6 @@
 /**
  * Reports missing redundancy in `status`. A cluster that is meant to survive the loss of one host is healthy only if it
- * would survive it now. A `Layout` describes the
- * leader, standbys and DCS voters from which the loss of each host is forecast.
+ * would survive it now.
  */
 
 import { type Redundancy } from '../../../cluster/problems/concluded/redundancy.ts'
@@ -20,7 +19,7 @@ import {
 import { absentVoters } from '../store/raft-group.ts'
 import { storeProblems } from '../store/store-servers.ts'
 import { verdictOf } from '../verdict.ts'
-import { isAsIntended, VERDICTS } from '../verdict-codes.ts'
+import { servesClients, VERDICTS } from '../verdict-codes.ts'
 import { singlePointsOfFailure } from './forecast.ts'
 import { layoutOf } from './leader-loss.ts'
 import { ownNamesText } from './own-standby-names.ts'
@@ -82,8 +81,7 @@ function singlePointProblems(
   layout: Layout | null,
   memberProblems: readonly Problem[],
 ): readonly Found[] {
-  // The forecast needs a current view of the DCS, and a cluster that serves its clients now (`isAsIntended`).
-  if (!layout || !hasRecentDcsContact(facts) || !isAsIntended(verdictOf(facts))) return []
+  if (!layout || !hasRecentDcsContact(facts) || !servesClients(verdictOf(facts))) return []
   const isBroken = ({ name, report }: SeenMember): boolean =>
     name !== layout.leader &&
     !report?.isStreaming &&
@@ -103,12 +101,12 @@ function singlePointProblems(
     const isPassing = unready.length > 0 && obstacle !== 'no quorum'
     const cure: Redundancy = isPassing
       ? { needs: 'patience', unready }
-      : { ...cureFor(facts, layout, obstacle, todo), isSmall }
+      : { ...remedyFor(facts, layout, obstacle, todo), isSmall }
     return found('no_redundancy', { risk: text, cure })
   })
 }
 
-function cureFor(facts: ClusterFacts, { leader }: Layout, obstacle: Obstacle, advice: string) {
+function remedyFor(facts: ClusterFacts, { leader }: Layout, obstacle: Obstacle, advice: string) {
   if (obstacle === 'no named standby')
     return {
       needs: 'setting',

@@ -5,7 +5,7 @@ import { exitCode } from '../exit-code.ts'
 import { readState } from '../reading/read-state.ts'
 import { type ClusterState, clusterStateOf } from '../state.ts'
 import { factsOf, leader, replica } from '../testing/scenes.ts'
-import { takeoverCell } from './takeover-cell.ts'
+import { takeoverCell } from '../views/member-texts.ts'
 
 const NAMES = ['n1', 'n2', 'n3']
 const SYNC = { synchronous_mode: 'quorum' }

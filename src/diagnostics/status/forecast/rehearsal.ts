@@ -44,15 +44,14 @@ export function cannotFollow(facts: ClusterFacts, standby: string, primary: stri
 }
 
 /** The members that answer, and that could be synchronous standbys of `primary` without `lost`. */
-function standbysOf(facts: ClusterFacts, primary: string, lost: string): readonly string[] {
+function standbysOf(facts: ClusterFacts, primary: string, lost: string | null): readonly string[] {
   return facts.standbysOf(primary, lost).filter((name) => answeringMembers(facts).some((one) => one.name === name))
 }
 
 /**
- * Says which standbys cannot log in to `primary`, if that leaves it none for strict mode. `lost` is a member that is assumed to have failed, or an
- * empty text.
+ * Says which standbys cannot log in to `primary`, if that leaves it none for strict mode.
  */
-function whyLockedOut(facts: ClusterFacts, primary: string, lost: string): string | null {
+function whyLockedOut(facts: ClusterFacts, primary: string, lost: string | null): string | null {
   const standbys = standbysOf(facts, primary, lost)
   const logins = standbys.map((name) => loginOf(facts, name, primary))
   return refusesAllStandbys(facts.settings, logins) ? `${namesText(standbys)} cannot log in to ${primary}` : null
@@ -60,8 +59,7 @@ function whyLockedOut(facts: ClusterFacts, primary: string, lost: string): strin
 
 /** Returns why the member would take no commits even after a switchover, as a phrase to follow its name. */
 export function whyNoCommits(facts: ClusterFacts, member: string): string | null {
-  // A switchover loses no member, so `lost` is empty.
-  const reason = whyLockedOut(facts, member, '')
+  const reason = whyLockedOut(facts, member, null)
   return reason && `would take no commits, because ${reason}`
 }
 

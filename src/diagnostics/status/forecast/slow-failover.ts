@@ -1,7 +1,6 @@
 /**
  * Part of the failover forecast of `status`. It finds what would delay commits after a failover although every standby streams now: delayed or paused
- * replay, a replay backlog, and blocked connections between standbys. `successors` are the members that could take over, and `standbysOf` gives the
- * standbys that one of them would have as the new primary.
+ * replay, a replay backlog, and blocked connections between standbys.
  */
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { bytesText, namesText, spanText } from '../../../cluster/text/quantities.ts'

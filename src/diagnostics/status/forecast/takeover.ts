@@ -27,9 +27,6 @@ import { whyNoCommits } from './rehearsal.ts'
  */
 
 /** Whether this member could become the leader. Scripts read `can` before a switchover. */
-/** The reason why a failover would not work follows this prefix. */
-const ONLY_BY_SWITCHOVER = 'could take over, but only by a switchover; otherwise '
-
 export function takeoverOf(facts: ClusterFacts, candidate: ElectionProspect): Takeover {
   const { member } = candidate
   const layout = layoutOf(facts)
@@ -42,7 +39,8 @@ export function takeoverOf(facts: ClusterFacts, candidate: ElectionProspect): Ta
   const obstacle = can && layout ? outcomeOfHostLoss({ ...layout, successors: [member] }, layout.leader).obstacle : null
   if (layout && obstacle !== null) {
     const reservation = obstacleText(layout, obstacle)
-    return { can, words: ONLY_BY_SWITCHOVER + reservation, onlyBySwitchover: true, reservation }
+    const words = `could take over, but only by a switchover; otherwise ${reservation}`
+    return { can, words, onlyBySwitchover: true, reservation }
   }
   const report = facts.members.find(({ name }) => name === member)?.report
   const unknown =
@@ -88,17 +86,15 @@ function whyDcsBlocksTakeover(facts: ClusterFacts, member: string): string | nul
   if (!hasRecentDcsContact(facts)) return null
   const { view, settings } = facts
   const name = leaderOf(facts)?.name ?? lockOwner(view) ?? ''
-  const heard = view.members.filter(
+  const answering = view.members.filter(
     (one) => one.name !== name && answeringMembers(facts).some((seen) => seen.name === one.name),
   )
-  const cutOff = heard.filter((one) => !hasRecentDcsContact(facts, one.name))
+  const cutOff = answering.filter((one) => !hasRecentDcsContact(facts, one.name))
   const winsAmong = (members: readonly Member[]): boolean =>
     winnersAmong({ view, settings, name, request: null, becomes: 'lost' }, members).includes(member)
-  if (cutOff.length === 0 || winsAmong(heard.filter((one) => !cutOff.includes(one))) || !winsAmong(heard)) return null
-  return `its election needs ${namesText(
-    cutOff.map((one) => one.name),
-    'or',
-  )} to reach the DCS`
+  if (cutOff.length === 0 || winsAmong(answering.filter((one) => !cutOff.includes(one))) || !winsAmong(answering)) return null
+  const names = cutOff.map((one) => one.name)
+  return `its election needs ${namesText(names, 'or')} to reach the DCS`
 }
 
 /**

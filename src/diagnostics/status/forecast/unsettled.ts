@@ -29,8 +29,8 @@ export function whyKeysAreUnsettled(facts: ClusterFacts, leader: AnsweringMember
   if (!isSyncKeyInForce(facts, leader))
     return `${lastRead('sync')} differs from synchronous_standby_names on ${leader.name}`
   const listed = Object.keys(failsafeMembers(view) ?? {})
-  const heard = answeringMembers(facts).map(({ name }) => name)
-  const isFailsafeKeyCurrent = listed.length === heard.length && heard.every((name) => listed.includes(name))
+  const answering = answeringMembers(facts).map(({ name }) => name)
+  const isFailsafeKeyCurrent = listed.length === answering.length && answering.every((name) => listed.includes(name))
   // The failsafe key matters only with the built-in Raft, because only there can the loss of one host also take the DCS down.
   if (settings.failsafeMode && facts.raftGroup && !isFailsafeKeyCurrent)
     return `${lastRead('failsafe')} does not list exactly the members that answer`

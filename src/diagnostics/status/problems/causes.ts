@@ -34,14 +34,14 @@ function repairsFirst(listed: readonly Problem[]): readonly Problem[] {
   // A root cause with its consequences. A consequence's own item (`causedBy`) is empty, because it is counted with its cause.
   const treeOf = (one: Problem): readonly Problem[] => (one.causedBy ? [] : [one, ...(one.consequences ?? [])])
   const waysOf = (one: Problem): Problem['ways'] => treeOf(one).flatMap(({ ways }) => ways)
-  const firstSacrificeAt = listed.findIndex((one) =>
+  const firstDrasticAt = listed.findIndex((one) =>
     waysOf(one).some(({ action }) => DO_WITHOUT_STANDBY.includes(action)),
   )
-  if (firstSacrificeAt < 0) return listed
+  if (firstDrasticAt < 0) return listed
   const isRepair = (one: Problem): boolean =>
     treeOf(one).some(({ code }) => STANDBY_FAULTS.includes(code)) && !waysOf(one).some(isDrastic)
-  const rest = listed.slice(firstSacrificeAt)
-  return [...listed.slice(0, firstSacrificeAt), ...rest.filter(isRepair), ...rest.filter((one) => !isRepair(one))]
+  const rest = listed.slice(firstDrasticAt)
+  return [...listed.slice(0, firstDrasticAt), ...rest.filter(isRepair), ...rest.filter((one) => !isRepair(one))]
 }
 
 /** The direct cause of a problem: the likeliest one on the same member, or else on a replica, or else anywhere; `null`: there is none. */

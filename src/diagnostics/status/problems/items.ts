@@ -6,7 +6,7 @@ import type { ConcludedCode } from '../../../cluster/problems/table.ts'
 import type { Wording } from '../../../cluster/problems/wording.ts'
 import { type Problem, rootCauses, type Severity, shownRemedies } from '../../../cluster/reports/problem.ts'
 import type { ClusterState } from '../state.ts'
-import { isAsIntended } from '../verdict-codes.ts'
+import { servesClients } from '../verdict-codes.ts'
 
 export interface Item {
   /** Stays the same while the durations and sizes in the text change. */
@@ -71,7 +71,7 @@ function withoutRepetitions(cause: Problem): Problem {
 
 /** Whether clients cannot write, or something is broken. A screen then leaves out minor notes, to make room for the remedies. */
 export function isOutage({ problems, verdict }: Pick<ClusterState, 'problems' | 'verdict'>): boolean {
-  return !isAsIntended(verdict) || problems.some(({ severity }) => severity === 'error')
+  return !servesClients(verdict) || problems.some(({ severity }) => severity === 'error')
 }
 
 /** Separates the notes that can wait during an outage from the problems that need an answer now. */

@@ -19,7 +19,7 @@ import {
 } from '../facts.ts'
 import { candidateWords } from '../forecast/takeover.ts'
 import { verdictOf } from '../verdict.ts'
-import { sharedProblem } from './outsiders.ts'
+import { sharedProblem } from './shared-problems.ts'
 
 const CANNOT_START: readonly ProblemCode[] = ['cannot_start', 'data_unusable']
 

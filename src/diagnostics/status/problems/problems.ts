@@ -19,13 +19,13 @@ import { missingRedundancy, noSuccessorProblem, singleCopyProblem } from '../for
 import { missingSiteBackups, otherSiteProblem, unguardedSite } from '../sites/other-site.ts'
 import { absentVoters, lostMajority, unjoinedHosts } from '../store/raft-group.ts'
 import { primariesOf } from '../verdict.ts'
-import { isAsIntended, type Verdict } from '../verdict-codes.ts'
+import { servesClients, type Verdict } from '../verdict-codes.ts'
 import { groupByCause } from './causes.ts'
 import { circumstancesOf } from './circumstances.ts'
 import { defaultReplicationProblem } from './default-replication.ts'
 import { hasReporterDiskFault, problemsOfMember } from './member-checks.ts'
 import { noPrimaryProblem } from './no-primary.ts'
-import { listedCommonProblems } from './outsiders.ts'
+import { listedCommonProblems } from './shared-problems.ts'
 import { pauseProblem } from './pause.ts'
 
 /** Lists the cluster's problems, worst first, each cause with its consequences. */
@@ -49,7 +49,7 @@ export function problemsOf(facts: ClusterFacts): readonly Problem[] {
 
 /** Adds the verdict as a problem if clients are not served and no check has found a cause, so that such a cluster never seems free of problems. */
 export function withVerdict(problems: readonly Problem[], verdict: Verdict): readonly Problem[] {
-  if (isAsIntended(verdict) || problems.some(({ severity }) => severity !== 'note')) return problems
+  if (servesClients(verdict) || problems.some(({ severity }) => severity !== 'note')) return problems
   const facts = { sentence: verdict.sentence, isSplitBrain: verdict.code === 'two-primaries' }
   return [describe(found('bad_verdict', facts), unknownCircumstances('', null)), ...problems]
 }

@@ -6,7 +6,7 @@ import { syncMode } from '../../../cluster/settings/settings.ts'
 import { spanText } from '../../../cluster/text/quantities.ts'
 import { blockerWords } from '../../stall-words.ts'
 import { type AnsweringMember, type ClusterFacts, successors } from '../facts.ts'
-import { NO_LOSS, synchronousLossText } from '../forecast/commit-safety.ts'
+import { synchronousLossRisk } from '../forecast/commit-safety.ts'
 import { ownNamesText } from '../forecast/own-standby-names.ts'
 import type { MemberReport } from '../reading/report.ts'
 
@@ -16,7 +16,7 @@ import type { MemberReport } from '../reading/report.ts'
  */
 function failoverLoss(facts: ClusterFacts, leader: AnsweringMember, candidate: string): Loss | null {
   if (syncMode(facts.settings) === 'off') return unknownLoss(`the commits that ${candidate} lacks`)
-  const isSafe = synchronousLossText(facts, leader, [candidate]) === NO_LOSS
+  const isSafe = synchronousLossRisk(facts, leader, [candidate]) === null
   return isSafe ? null : unknownLoss('any commits that have not waited for a standby')
 }
 
@@ -41,8 +41,8 @@ export function stallProblems(member: AnsweringMember, facts: ClusterFacts): rea
   )
   return progress.stalls.map((stall) => {
     // A manual failover is offered only for the stall that keeps the primary from writing, and only to a candidate without stalls.
-    const isCured = progress.failover && candidate !== undefined && stall === writeStall(progress)
-    const failover = isCured ? { candidate, loses: failoverLoss(facts, member, candidate) } : null
+    const needsFailover = progress.failover && candidate !== undefined && stall === writeStall(progress)
+    const failover = needsFailover ? { candidate, loses: failoverLoss(facts, member, candidate) } : null
     return found(stall.cause, { ...stall, ownNames: ownNamesText(facts, member.name), failover })
   })
 }

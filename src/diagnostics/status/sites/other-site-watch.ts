@@ -141,12 +141,12 @@ export class OtherSiteWatch {
     if (!this.#last) return null
     const { round, server, lag } = this.#last
     const fault = this.#faultReport(now, round, server)
-    // A primary site knows the standby leader's name only from the stream. It reports that name unless a fault puts the stream in doubt.
-    const isFollowed = fault === null || fault.cause === 'unasked'
+    // A primary site knows the standby leader's name only from the stream.
+    const isStreamTrusted = fault === null || fault.cause === 'unasked'
     return {
       name: this.#name,
       role: server?.kind ?? 'unknown',
-      leader: server?.kind === 'primary' ? server.address : isFollowed ? (round.own?.standbyLeader ?? null) : null,
+      leader: server?.kind === 'primary' ? server.address : isStreamTrusted ? (round.own?.standbyLeader ?? null) : null,
       lag,
       fault,
       archives: round.own?.archives ?? null,

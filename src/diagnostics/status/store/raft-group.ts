@@ -13,7 +13,7 @@ import {
   leaderOf,
   type SeenMember,
 } from '../facts.ts'
-import { foreignDataProblem } from '../problems/outsiders.ts'
+import { foreignDataProblem } from '../problems/shared-problems.ts'
 import { type ClusterState } from '../reading/read-state.ts'
 
 /**
@@ -21,7 +21,7 @@ import { type ClusterState } from '../reading/read-state.ts'
  * agent does not answer.
  */
 
-interface Votes {
+interface RaftVoters {
   readonly present: readonly string[]
   readonly absent: readonly string[]
   readonly needed: number
@@ -31,7 +31,7 @@ interface Votes {
  * Counts the present and the absent Raft voters. A connection to a host that lost power stays open for a while, so a connected voter also counts as
  * absent if its agent does not answer and is not known to have a member key.
  */
-export function votesOf(facts: ClusterFacts): Votes | null {
+export function raftVotersOf(facts: ClusterFacts): RaftVoters | null {
   const voters = facts.raftGroup?.members.filter(({ isVoter }) => isVoter) ?? []
   if (voters.length === 0) return null
   const goneAddresses = facts.members
@@ -46,7 +46,7 @@ export function votesOf(facts: ClusterFacts): Votes | null {
 
 /** Reports a lost Raft majority. Returns `null` with another DCS, or if the number of voters is not why the DCS does not answer. */
 export function lostMajority(facts: ClusterFacts): Found | null {
-  const votes = votesOf(facts)
+  const votes = raftVotersOf(facts)
   if (!votes || votes.present.length >= votes.needed || hasRecentDcsContact(facts)) return null
   const { present, absent, needed } = votes
   // The last leader is named first. If a majority returns without it, the cluster may fail over and lose that leader's last commits.
@@ -73,8 +73,8 @@ function bestSurvivor(facts: ClusterFacts): string | null {
 /** Reports the absent voters that are not listed as silent members, such as a witness or a member that was stopped or is long gone. */
 export function absentVoters(facts: ClusterFacts): Found | null {
   const silentAddresses = facts.members.filter(({ report }) => report === null).map(({ raftAddress }) => raftAddress)
-  const absent = votesOf(facts)?.absent.filter((address) => !silentAddresses.includes(address)) ?? []
-  // A member of an older release does not publish its Raft address, so if such a member is silent, any absent voter may be that member.
+  const absent = raftVotersOf(facts)?.absent.filter((address) => !silentAddresses.includes(address)) ?? []
+  // If the Raft address of a silent member is unknown, any absent voter may be that member.
   if (absent.length === 0 || silentAddresses.includes(undefined) || !hasRecentDcsContact(facts)) return null
   const lost = absent.flatMap((address) => removable(facts, address, address) ?? [])
   return found('voter_absent', { teller: facts.teller, absent, lost })
@@ -98,7 +98,7 @@ function removable(facts: ClusterFacts, member: string, address: string): LostHo
 /** Lists the Raft voters that are not known to run PostgreSQL: no member has their address, and `pg_hba` does not list their host for replication. */
 export function witnessesOf(facts: ClusterFacts): ClusterState['witnesses'] {
   const serverHosts = pgHbaListsHosts(facts) ? hostsIn(rulesIn(facts.view.config?.document ?? {})) : []
-  // A member of an older release does not publish its Raft address, but it is on the host of its REST address.
+  // A member whose Raft address is unknown votes from the host of its REST address.
   const hostsWithoutRaftAddress = facts.members.flatMap(({ raftAddress, apiUrl }) =>
     raftAddress === undefined && apiUrl !== null ? [hostOf(apiUrl)] : [],
   )

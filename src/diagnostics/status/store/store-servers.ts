@@ -7,7 +7,9 @@ import { type Found, found } from '../../../cluster/problems/table.ts'
 import { textOf } from '../../../cluster/problems/wording.ts'
 import type { Layout } from '../../../ha/leadership/succession/outcome.ts'
 import type { ClusterFacts } from '../facts.ts'
-import { QUORUM_KEPT, singlePointsOfFailure } from '../forecast/forecast.ts'
+import { singlePointsOfFailure } from '../forecast/forecast.ts'
+
+const QUORUM_KEPT = 'the DCS keeps its quorum'
 
 /**
  * Returns the caveat "provided that the DCS keeps its quorum" for a forecast that writes continue after the loss of a host. It is left out

@@ -1,4 +1,4 @@
-/** The texts with which `status` and the dashboard forecast what would happen if a host were lost now. */
+/** The texts about single members and hosts that `status` and the dashboard share. */
 import { namesText } from '../../../cluster/text/quantities.ts'
 import type { Witness } from '../reading/read-state.ts'
 import type { ClusterState, MemberState } from '../state.ts'
