@@ -1,9 +1,9 @@
 import { parseJson } from '../cluster/text/json.ts'
-import * as s from '../cluster/text/schema.ts'
+import { read } from '../cluster/text/schema.ts'
 import { type MemberJournal, mergedEvents } from '../diagnostics/incidents/events.ts'
 import { laneOf } from '../diagnostics/incidents/lanes.ts'
 import { findIncidents } from '../diagnostics/incidents/find-incidents.ts'
-import { parseRecord } from '../ports/journal-records.ts'
+import { JournalPage } from '../ports/journal-records.ts'
 import { ask } from './ask.ts'
 import { currentModel, updateModel } from './model.ts'
 
@@ -15,8 +15,6 @@ const WHILE_SETTLING_MS = 4_000
 const LIMIT_MS = 5_000
 /** At most this many pages of half a megabyte are read from each journal. */
 const PAGES_MAX = 4
-
-const JournalPage = s.object({ records: s.goodItems(s.parsed(s.json, parseRecord)), earlier: s.flag })
 
 let readAt = 0
 let changedAt = 0
@@ -53,7 +51,7 @@ async function journalOf(member: string, sinceMs: number): Promise<MemberJournal
     const before = records[0] ? `&before=${records[0].number}` : ''
     const path = `dashboard/journal?member=${encodeURIComponent(member)}&limit=1000&since=${sinceMs}${before}`
     const answer = await ask(path, { limitMs: LIMIT_MS })
-    const page = answer?.status === 200 ? s.read(JournalPage, parseJson(answer.text)) : null
+    const page = answer?.status === 200 ? read(JournalPage, parseJson(answer.text)) : null
     if (!page) break
     records = [...page.records, ...records]
     if (!page.earlier || page.records.length === 0) break

@@ -5,7 +5,7 @@ import { mayBePromoted } from '../../cluster/keys/member.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { isOwnSource } from '../../cluster/own-source.ts'
 import { whyFromWrongMember } from '../../cluster/reports/answerer.ts'
-import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
+import type { MemberProblem, ProblemCode } from '../../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import type { AskedServer } from '../../cluster/store-servers.ts'
 import type { Json } from '../../cluster/text/json.ts'
@@ -83,6 +83,15 @@ export function answeringMembers({ members }: ClusterFacts): readonly AnsweringM
   return members.filter((member): member is AnsweringMember => member.report !== null)
 }
 
+/** Returns `null` if there is no such member, or its agent has not answered. */
+export function reportOf({ members }: ClusterFacts, member: string | null): MemberReport | null {
+  return members.find(({ name }) => name === member)?.report ?? null
+}
+
+export function hasProblem(report: MemberReport | null, wanted: ProblemCode): boolean {
+  return report?.problems.some(({ code }) => code === wanted) ?? false
+}
+
 /** Whether the member reports that it holds the lock. Patroni does not report that, so for its members the leader key decides. */
 export function leads(facts: ClusterFacts, { name, report }: AnsweringMember): boolean {
   if (report.holdsLock !== null) return report.holdsLock
@@ -116,8 +125,8 @@ export function hasDiverged({ view }: ClusterFacts, report: MemberReport): boole
   if (report.isStreaming || report.inRecovery === null) return false
   // The member is on a timeline that the cluster's history does not contain.
   if (isSkippedTimeline(view.history, report.timeline)) return true
-  // `sharedEnd` is below the member's position if its WAL goes on past the point where the cluster left its timeline.
-  return report.problems.some(({ code }) => code === 'cannot_rewind') || sharedEnd(view, report) !== report.lsn
+  const hasWalBeyondSwitchpoint = sharedEnd(view, report) !== report.lsn
+  return hasWalBeyondSwitchpoint || hasProblem(report, 'cannot_rewind')
 }
 
 /** Whether a member's WAL position lies in the leader's history. Only then can its lag be computed by subtracting the two LSNs. */
@@ -143,7 +152,7 @@ export function primariesWithoutAgent(facts: ClusterFacts): readonly string[] {
  * @param name the member, by default the one that reports the status
  */
 export function hasRecentDcsContact(facts: ClusterFacts, name = facts.teller): boolean {
-  const report = facts.members.find((member) => member.name === name)?.report
+  const report = reportOf(facts, name)
   const heardMsAgo = (name === facts.teller ? null : report?.storeHeardMsAgo) ?? facts.storeHeardMsAgo
   return !report?.isStoreSilent && heardMsAgo <= facts.settings.loopWaitMs + 3_000
 }

@@ -6,19 +6,7 @@ import { writeStall } from '../../cluster/reports/progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { namesText, spanText } from '../../cluster/text/quantities.ts'
 import { parseEpochMs } from '../../cluster/text/timestamp.ts'
-import {
-  type AnsweringMember,
-  answeringMembers,
-  type ClusterFacts,
-  followsItself,
-  hasNoData,
-  hasRecentDcsContact,
-  isPrimary,
-  leaderOf,
-  primariesWithoutAgent,
-  renamedLastLeader,
-  successors,
-} from './facts.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts, followsItself, hasNoData, hasRecentDcsContact, isPrimary, leaderOf, primariesWithoutAgent, renamedLastLeader, successors, hasProblem } from './facts.ts'
 import { isDataDiskFull } from './problems/disks.ts'
 import { sharedProblem } from './problems/shared-problems.ts'
 import { failoverWords, hasStall } from './problems/stalls.ts'
@@ -105,7 +93,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       : null,
   ),
   leaderRule('the server of the leader refuses its agent', ({ name, report }) =>
-    report.inRecovery === null && report.problems.some(({ code }) => code === 'cannot_log_in')
+    report.inRecovery === null && hasProblem(report, 'cannot_log_in')
       ? say(
           'not-known',
           `${name} has the leader lock. Its PostgreSQL runs and does not let its agent in; clients may still write.`,
@@ -113,7 +101,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       : null,
   ),
   leaderRule('the server of the leader refuses the query of its agent', ({ name, report }) =>
-    report.inRecovery === null && report.problems.some(({ code }) => code === 'cannot_query')
+    report.inRecovery === null && hasProblem(report, 'cannot_query')
       ? say(
           'not-known',
           `${name} has the leader lock. Its PostgreSQL answers its agent with an error; clients may still write.`,
@@ -227,7 +215,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       : null,
   ),
   leaderRule('the agent of the leader has only its old session', ({ name, report }) =>
-    report.problems.some(({ code }) => code === 'cannot_log_in')
+    hasProblem(report, 'cannot_log_in')
       ? say('not-known', `${name} leads. Open sessions can write, but a new login of its agent fails.`)
       : null,
   ),

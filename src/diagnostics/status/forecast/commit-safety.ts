@@ -5,7 +5,7 @@ import { isVoter } from '../../../cluster/keys/sync-state.ts'
 import { cancelRisk } from '../../../cluster/reports/commit-wait.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import type { CommitSettings } from '../../../ports/postgres-sql.ts'
-import { type AnsweringMember, answeringMembers, type ClusterFacts } from '../facts.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts, hasProblem } from '../facts.ts'
 
 /* A synchronous mode alone does not prove that a failover loses no commit. This file checks the settings and versions on which that depends. */
 
@@ -21,7 +21,7 @@ export function synchronousLossRisk(
   const reasons = [
     localCommitText(leader),
     names !== undefined && !parseStandbyNames(names)?.count ? 'commits wait for no standby now' : null,
-    leader.report.problems.some(({ code }) => code === 'sync_not_enforced')
+    hasProblem(leader.report, 'sync_not_enforced')
       ? 'they may not wait for a standby yet'
       : null,
     withoutFsync.length > 0 ? `fsync is off on ${withoutFsync.join(', ')}` : null,

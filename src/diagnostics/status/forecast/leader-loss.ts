@@ -13,17 +13,7 @@ import {
   outcomeOfHostLoss,
   standbysNeeded,
 } from '../../../ha/leadership/succession/outcome.ts'
-import {
-  type AnsweringMember,
-  answeringMembers,
-  type ClusterFacts,
-  followsHistory,
-  hasDiverged,
-  hasRecentDcsContact,
-  leaderOf,
-  type SeenMember,
-  successors,
-} from '../facts.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts, followsHistory, hasDiverged, hasRecentDcsContact, leaderOf, type SeenMember, successors, reportOf, hasProblem } from '../facts.ts'
 import { mayRealDataBeOutside } from '../problems/shared-problems.ts'
 import { outdatedStandbyRisk } from '../problems/pending-restart.ts'
 import { type Forecast } from '../reading/read-state.ts'
@@ -56,14 +46,14 @@ export function layoutOf(facts: ClusterFacts): Layout | null {
   const leader = leaderOf(facts)
   if (leader === null) return null
   const answering = answeringMembers(facts)
-  const streams = (name: string): boolean => answering.some((one) => one.name === name && one.report.isStreaming)
+  const streams = (name: string): boolean => reportOf(facts, name)?.isStreaming === true
   const isLate = (name: string): boolean => answering.some((one) => one.name === name && followsLate(one))
   const raftVoters = raftVotersOf(facts)
   const likelyWinners = winners(facts)
   return {
     settings: facts.settings,
     leader: leader.name,
-    servers: heard.map(({ name }) => name),
+    servers: answering.map(({ name }) => name),
     voters: raftVoters
       ? {
           present: raftVoters.present.map((one) => hostAt(facts, one)),
@@ -193,15 +183,14 @@ function isQuorumSurelyLost(facts: ClusterFacts, layout: Layout, lost: string): 
 
 /** Returns why the election's verdict on a member that answers may not hold, as a phrase to follow its name. */
 export function whyVerdictMayChange(facts: ClusterFacts, name: string): string | null {
-  const { candidates, members } = facts
-  const candidate = candidates.find(({ member }) => member === name)
-  const report = members.find((one) => one.name === name)?.report
+  const candidate = facts.candidates.find(({ member }) => member === name)
+  const report = reportOf(facts, name)
   // Two reasons for rejecting a candidate normally last only one cycle. After a start of its server, a standby has not yet found where its WAL ends.
   // After a change of leader, it still reports the old timeline.
   const isWalEndUnknown = candidate?.verdict === 'unreachable' && report?.state === 'running' && report.inRecovery
-  if (isWalEndUnknown && !report.problems.some(({ code }) => code === 'wal_incomplete'))
+  if (isWalEndUnknown && !hasProblem(report, 'wal_incomplete'))
     return 'has not proven the end of its WAL yet'
-  if (report?.problems.some(({ code }) => code === 'sync_not_enforced'))
+  if (hasProblem(report, 'sync_not_enforced'))
     return 'would be promoted only when its checkpointer is free'
   if (candidate?.verdict === 'old-timeline' && report?.isStreaming) return OLD_TIMELINE
   if (candidate?.verdict === 'too-few-votes' && reportsOldTimeline(facts, name)) return OLD_TIMELINE

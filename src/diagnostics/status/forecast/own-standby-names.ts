@@ -1,10 +1,10 @@
 /** Without a synchronous mode the user may set `synchronous_standby_names`. No agent adapts that value, so commits can wait for good. */
 import { wouldCommitsWait } from '../../../cluster/connections/standby-names.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
-import { answeringMembers, type ClusterFacts, leaderOf } from '../facts.ts'
+import { answeringMembers, type ClusterFacts, leaderOf, reportOf } from '../facts.ts'
 
 function settingsOf(facts: ClusterFacts, member: string) {
-  const found = answeringMembers(facts).find(({ name }) => name === member)?.report.commitSettings
+  const found = reportOf(facts, member)?.commitSettings
   return syncMode(facts.settings) === 'off' && found?.standbyNames ? found : null
 }
 

@@ -7,15 +7,7 @@ import { type Redundancy } from '../../../cluster/problems/concluded/redundancy.
 import { type Found, found } from '../../../cluster/problems/table.ts'
 import type { Problem } from '../../../cluster/reports/problem.ts'
 import type { Layout, Obstacle } from '../../../ha/leadership/succession/outcome.ts'
-import {
-  answeringMembers,
-  type ClusterFacts,
-  hasRecentDcsContact,
-  isPrimary,
-  leaderOf,
-  type SeenMember,
-  successors,
-} from '../facts.ts'
+import { answeringMembers, type ClusterFacts, hasRecentDcsContact, isPrimary, leaderOf, type SeenMember, successors, hasProblem } from '../facts.ts'
 import { absentVoters } from '../store/raft-group.ts'
 import { storeProblems } from '../store/store-servers.ts'
 import { verdictOf } from '../verdict.ts'
@@ -48,7 +40,7 @@ export function singleCopyProblem(facts: ClusterFacts): Found | null {
   if (!leader || !isPrimary(leader) || !VERDICTS[verdictOf(facts).code].canWrite) return null
   if (leader.report.standbys.length > 0 || answeringMembers(facts).some(({ report }) => report.isStreaming)) return null
   // The problem `strict_mode_suspended` already says that commits have only one copy.
-  if (leader.report.problems.some(({ code }) => code === 'strict_mode_suspended')) return null
+  if (hasProblem(leader.report, 'strict_mode_suspended')) return null
   // A member that was shut down leaves the list of members, but stays a Raft voter or keeps its slot.
   const hasAbsent = raftGroup ? absentVoters(facts) !== null : view.status.retainSlots.length > 1
   // For a single member, `expect_redundancy` decides. If it is not set, the note appears only if another member seems to be absent.

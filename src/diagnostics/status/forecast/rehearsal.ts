@@ -13,7 +13,7 @@ import {
 } from '../../../cluster/reports/rehearsal.ts'
 import { namesText, spanText } from '../../../cluster/text/quantities.ts'
 import { refusesAllStandbys } from '../../../ha/leadership/succession/hindrances.ts'
-import { answeringMembers, type ClusterFacts, leaderOf, successors } from '../facts.ts'
+import { answeringMembers, type ClusterFacts, leaderOf, successors, reportOf } from '../facts.ts'
 import { type ClusterState } from '../reading/read-state.ts'
 
 type RehearsalState = NonNullable<ClusterState['rehearsal']>
@@ -24,8 +24,8 @@ interface LoginPair {
   readonly login: RehearsedLogin | undefined
 }
 
-function loginOf({ members }: ClusterFacts, from: string, to: string): RehearsedLogin | undefined {
-  return members.find(({ name }) => name === from)?.report?.logins?.find(({ member }) => member === to)
+function loginOf(facts: ClusterFacts, from: string, to: string): RehearsedLogin | undefined {
+  return reportOf(facts, from)?.logins?.find(({ member }) => member === to)
 }
 
 /** The logins that a change of leader may need between the servers that run. */
@@ -45,7 +45,7 @@ export function cannotFollow(facts: ClusterFacts, standby: string, primary: stri
 
 /** The members that answer, and that could be synchronous standbys of `primary` without `lost`. */
 function standbysOf(facts: ClusterFacts, primary: string, lost: string | null): readonly string[] {
-  return facts.standbysOf(primary, lost).filter((name) => answeringMembers(facts).some((one) => one.name === name))
+  return facts.standbysOf(primary, lost).filter((name) => reportOf(facts, name))
 }
 
 /**
@@ -134,8 +134,7 @@ export function rehearsalOf(facts: ClusterFacts): RehearsalState | null {
   return { result: 'unknown', ageMs: null, text }
 }
 
-function whyUnknown({ members }: ClusterFacts, { from, login }: LoginPair): string {
+function whyUnknown(facts: ClusterFacts, { from, login }: LoginPair): string {
   if (login) return login.error || `last tried ${spanText(login.ageMs ?? 0)} ago`
-  const rehearses = members.some(({ name, report }) => name === from && report?.logins)
-  return rehearses ? 'it has not been tried yet' : `${from} runs Patroni or an older release`
+  return reportOf(facts, from)?.logins ? 'it has not been tried yet' : `${from} runs Patroni or an older release`
 }

@@ -7,16 +7,7 @@ import { localFault, lockObstacle } from '../../../ha/leadership/succession/hind
 import { obstacleText, outcomeOfHostLoss } from '../../../ha/leadership/succession/outcome.ts'
 import type { ElectionProspect } from '../../../ports/insight.ts'
 import { candidateVerdictText } from '../../incidents/step-words.ts'
-import {
-  answeringMembers,
-  brokenSlotsPhrase,
-  type ClusterFacts,
-  followsHistory,
-  hasDiverged,
-  hasRecentDcsContact,
-  leaderOf,
-  successors,
-} from '../facts.ts'
+import { answeringMembers, brokenSlotsPhrase, type ClusterFacts, followsHistory, hasDiverged, hasRecentDcsContact, leaderOf, successors, reportOf } from '../facts.ts'
 import { type Takeover } from '../reading/read-state.ts'
 import { layoutOf, whyVerdictMayChange } from './leader-loss.ts'
 import { whyNoCommits } from './rehearsal.ts'
@@ -42,7 +33,7 @@ export function takeoverOf(facts: ClusterFacts, candidate: ElectionProspect): Ta
     const words = `could take over, but only by a switchover; otherwise ${reservation}`
     return { can, words, onlyBySwitchover: true, reservation }
   }
-  const report = facts.members.find(({ name }) => name === member)?.report
+  const report = reportOf(facts, member)
   const unknown =
     whyUnknown(facts, candidate) ?? (can ? (whyDcsBlocksTakeover(facts, member) ?? localFault(report)) : null)
   const reservation = can ? (divergenceWords(facts, member) ?? brokenSlotsPhrase(facts, member)) : null
@@ -52,7 +43,7 @@ export function takeoverOf(facts: ClusterFacts, candidate: ElectionProspect): Ta
 
 /** Says what the takeover of a diverged member loses. Such a member can win the election if it lacks no more than `maximum_lag_on_failover`. */
 function divergenceWords(facts: ClusterFacts, member: string): string | null {
-  const report = facts.members.find(({ name }) => name === member)?.report
+  const report = reportOf(facts, member)
   if (report && hasDiverged(facts, report)) return 'has diverged, and lacks all commits since then'
   // A standby outside the leader's history only *may* have diverged, because a new leader adds its timeline to the history key after its promotion.
   const leader = leaderOf(facts)?.report
@@ -123,7 +114,7 @@ export function candidateWords(facts: ClusterFacts, { member, verdict, detail, b
     ? `${unfit.words}, and is a last resort`
     : `${candidateVerdictText({ verdict })}${slots ? `, but ${slots}` : ''}`
   if (verdict === 'fit') return lockObstacle(members, member) ?? words
-  const report = members.find(({ name }) => name === member)?.report
+  const report = reportOf(facts, member)
   if (verdict !== 'unreachable' || !report) return candidateVerdictText({ verdict, ...detail })
   return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
 }

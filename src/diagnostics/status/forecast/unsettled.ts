@@ -7,14 +7,7 @@ import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
 import { isNofailover, isNostream, type Tags } from '../../../cluster/keys/tags.ts'
 import { failsafeMembers, lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
 import { isSyncBarred, syncMode } from '../../../cluster/settings/settings.ts'
-import {
-  type AnsweringMember,
-  answeringMembers,
-  type ClusterFacts,
-  hasRecentDcsContact,
-  leaderOf,
-  type SeenMember,
-} from '../facts.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts, hasRecentDcsContact, leaderOf, type SeenMember, reportOf } from '../facts.ts'
 import { isSyncKeyInForce } from './commit-safety.ts'
 
 /** Why the keys that the leader maintains cannot be relied on; `null`: they can. */
@@ -71,7 +64,7 @@ export const OLD_TIMELINE = "streams, but has not reported the leader's timeline
  * wrong.
  */
 export function reportsOldTimeline(facts: ClusterFacts, name: string): boolean {
-  const report = facts.members.find((one) => one.name === name)?.report
+  const report = reportOf(facts, name)
   if (!report?.isStreaming || report.timeline === null) return false
   return report.timeline < (leaderOf(facts)?.report.timeline ?? 0)
 }

@@ -8,19 +8,10 @@ import { needsAction } from '../../../cluster/reports/member-problem.ts'
 import type { Loss } from '../../../cluster/reports/problem.ts'
 import { sectionOf } from '../../../cluster/text/json.ts'
 import { parseBool } from '../../../cluster/text/values.ts'
-import {
-  type AnsweringMember,
-  answeringMembers,
-  type ClusterFacts,
-  hasNoData,
-  hasRecentDcsContact,
-  isPrimary,
-  leaderOf,
-} from '../facts.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts, hasNoData, hasRecentDcsContact, isPrimary, leaderOf, reportOf } from '../facts.ts'
 
 export function circumstancesOf(facts: ClusterFacts, member: string | null): Circumstances {
   const { scope, view, settings, members } = facts
-  const reportOf = (wanted: string | null) => members.find(({ name }) => name === wanted)?.report
   const parameters = sectionOf(sectionOf(view.config?.document ?? {}, 'postgresql'), 'parameters')
   return {
     scope,
@@ -33,9 +24,9 @@ export function circumstancesOf(facts: ClusterFacts, member: string | null): Cir
     isNewSmallCluster: isNewSmallCluster(facts),
     hasSourceForCopy: hasSourceForCopy(facts, member),
     divergedLoss: divergedLoss(facts, member),
-    disks: reportOf(member)?.disks ?? [],
+    disks: reportOf(facts, member)?.disks ?? [],
     systemdUnitOf: (name) => systemdUnitOf(facts, name),
-    logFileOf: (name) => reportOf(name)?.serverLog ?? null,
+    logFileOf: (name) => reportOf(facts, name)?.serverLog ?? null,
   }
 }
 
@@ -74,9 +65,9 @@ function hasSourceForCopy(facts: ClusterFacts, member: string | null): boolean {
 }
 
 /** A standby that has not replayed all of its WAL has more than it reports, so the size is an upper bound only if it has found where its WAL ends. */
-function divergedLoss({ view, members }: ClusterFacts, member: string | null): Loss {
-  const report = members.find(({ name }) => name === member)?.report
+function divergedLoss(facts: ClusterFacts, member: string | null): Loss {
+  const report = reportOf(facts, member)
   const lsn = report?.walEnd ?? report?.lsn ?? null
-  const bytes = (lsn ?? 0) - (sharedEnd(view, { lsn, timeline: report?.timeline ?? null }) ?? 0)
+  const bytes = (lsn ?? 0) - (sharedEnd(facts.view, { lsn, timeline: report?.timeline ?? null }) ?? 0)
   return commitLoss(`that only ${member} has`, bytes, report?.walEnd == null ? 'at_least' : 'at_most')
 }

@@ -1,7 +1,7 @@
 import { entryForSlot, hasSlotGap } from '../../../cluster/keys/logical-slots.ts'
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import { type Found, found } from '../../../cluster/problems/table.ts'
-import { type AnsweringMember, brokenSlotsPhrase, type ClusterFacts } from '../facts.ts'
+import { type AnsweringMember, brokenSlotsPhrase, type ClusterFacts, hasProblem } from '../facts.ts'
 
 /*
  * The problems of logical replication slots in `status`. Standbys keep copies of those slots, so that a consumer can go on after a failover. A
@@ -12,7 +12,7 @@ import { type AnsweringMember, brokenSlotsPhrase, type ClusterFacts } from '../f
 export function logicalSlotProblems({ name, report }: AnsweringMember, facts: ClusterFacts): readonly Found[] {
   if (report.inRecovery !== true || facts.settings.standbyCluster) return []
   const { view } = facts
-  const shortfall = report.problems.some(({ code }) => code === 'slot_not_ready')
+  const shortfall = hasProblem(report, 'slot_not_ready')
     ? null
     : brokenSlotsPhrase(facts, name)
   const lastCopies = Object.keys(memberNamed(view, name)?.data.logicalSlots ?? {})

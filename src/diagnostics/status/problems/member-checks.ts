@@ -10,17 +10,9 @@ import { parseReplicaUpgrades } from '../../../cluster/reports/replica-upgrade.t
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { sectionOf } from '../../../cluster/text/json.ts'
 import { own } from '../../../cluster/text/schema.ts'
-import {
-  type AnsweringMember,
-  answeringMembers,
-  type ClusterFacts,
-  hasNoData,
-  hasRecentDcsContact,
-  isMisaddressed,
-  leaderOf,
-  type SeenMember,
-} from '../facts.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts, hasNoData, hasRecentDcsContact, isMisaddressed, leaderOf, type SeenMember, reportOf, hasProblem } from '../facts.ts'
 import { explainsMissingWal } from '../sites/other-site.ts'
+import { toleratedInterruptionMs } from '../sites/other-site-watch.ts'
 import { lostHostOf } from '../store/raft-group.ts'
 import { verdictOf } from '../verdict.ts'
 import { diskProblems } from './disks.ts'
@@ -156,10 +148,10 @@ function strictModeWithoutStandby({ name, report }: AnsweringMember, facts: Clus
 }
 
 /** A reporting member that cannot write its own Raft log finds the DCS down, even if the rest of the cluster is fine. */
-export function hasReporterDiskFault({ members, teller }: ClusterFacts): boolean {
-  const report = members.find(({ name }) => name === teller)?.report
+export function hasReporterDiskFault(facts: ClusterFacts): boolean {
+  const report = reportOf(facts, facts.teller)
   if (!report) return false
-  return hasStall(report, 'disk_stalled') || report.problems.some(({ code }) => code === 'raft_storage')
+  return hasStall(report, 'disk_stalled') || hasProblem(report, 'raft_storage')
 }
 
 /** If the reporting member does not reach the DCS either, one problem says so for the whole cluster instead. */
@@ -187,11 +179,6 @@ function notStreaming({ name, report }: AnsweringMember, facts: ClusterFacts): F
   return found('no_stream', { log: report.streamError })
 }
 
-/** A standby leader may be without WAL for this long before that is reported. A failover in the primary cluster takes less time. */
-const WITHOUT_WAL_MS = 60_000
-/** Replaces `WITHOUT_WAL_MS` during a swap of sites. It is the default time limit of one step of `swap-clusters`. */
-const WITHOUT_WAL_IN_SWAP_MS = 300_000
-
 /** Reports a standby leader that gets no WAL from the primary cluster, whether by streaming or from the archive. */
 function standbyClusterWithoutWal({ name, report }: AnsweringMember, facts: ClusterFacts): Found | null {
   const { standbyCluster: remote, clusterSwap } = facts.settings
@@ -203,7 +190,7 @@ function standbyClusterWithoutWal({ name, report }: AnsweringMember, facts: Clus
   const isLasting =
     forMs === null
       ? clusterSwap === null && source !== null
-      : forMs >= (clusterSwap ? WITHOUT_WAL_IN_SWAP_MS : WITHOUT_WAL_MS)
+      : forMs >= toleratedInterruptionMs(clusterSwap !== null)
   return isLasting ? found('source_silent', { source, forMs, log: report.streamError }) : null
 }
 

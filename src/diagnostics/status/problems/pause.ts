@@ -4,7 +4,7 @@ import { lastLeaderOf } from '../../../cluster/keys/last-leader.ts'
 import { lockOwner } from '../../../cluster/keys/view.ts'
 import { type Found, found } from '../../../cluster/problems/table.ts'
 import { closesSite } from '../../../cluster/reports/member-problem.ts'
-import type { ClusterFacts } from '../facts.ts'
+import { type ClusterFacts, reportOf, hasProblem } from '../facts.ts'
 import { verdictOf } from '../verdict.ts'
 
 export function pauseProblem(facts: ClusterFacts): Found | null {
@@ -18,12 +18,11 @@ export function pauseProblem(facts: ClusterFacts): Found | null {
 /** The last leader, if its agent does not answer and the cluster has no primary. */
 function absentLastLeader(facts: ClusterFacts): string | null {
   const last = lastLeaderOf(facts.view)
-  const isHeard = facts.members.some(({ name, report }) => name === last && report !== null)
-  return !isHeard && verdictOf(facts).code === 'no-primary' ? last : null
+  return !reportOf(facts, last) && verdictOf(facts).code === 'no-primary' ? last : null
 }
 
 function inManualRecovery({ members }: ClusterFacts): string | undefined {
-  return members.find(({ report }) => report?.problems.some(({ code }) => code === 'manual_recovery'))?.name
+  return members.find(({ report }) => hasProblem(report, 'manual_recovery'))?.name
 }
 
 /** The last leader of a paused cluster, if it is down and no other member has taken its place or is being restored. */

@@ -5,7 +5,7 @@ import { type StallCause, type StallFailover, writeStall } from '../../../cluste
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { spanText } from '../../../cluster/text/quantities.ts'
 import { blockerWords } from '../../stall-words.ts'
-import { type AnsweringMember, type ClusterFacts, successors } from '../facts.ts'
+import { type AnsweringMember, type ClusterFacts, successors, reportOf } from '../facts.ts'
 import { synchronousLossRisk } from '../forecast/commit-safety.ts'
 import { ownNamesText } from '../forecast/own-standby-names.ts'
 import type { MemberReport } from '../reading/report.ts'
@@ -36,9 +36,7 @@ export function failoverWords(failover: StallFailover | null): string {
 /** One problem for each stall of a member, with its evidence. */
 export function stallProblems(member: AnsweringMember, facts: ClusterFacts): readonly Found[] {
   const { progress } = member.report
-  const candidate = successors(facts).find((name) =>
-    facts.members.some((one) => one.name === name && one.report?.progress.stalls.length === 0),
-  )
+  const candidate = successors(facts).find((name) => reportOf(facts, name)?.progress.stalls.length === 0)
   return progress.stalls.map((stall) => {
     // A manual failover is offered only for the stall that keeps the primary from writing, and only to a candidate without stalls.
     const needsFailover = progress.failover && candidate !== undefined && stall === writeStall(progress)

@@ -38,10 +38,14 @@ export interface SiteRound {
 
 type AnsweringServer = Extract<SiteAnswer, { readonly lsn: number }>
 
-/** A failover or a restart in either site interrupts replication for less than this. */
-const ROUTINE_MS = 60_000
-/** During a swap of sites, an interruption is normal for this long. It is the default time limit of one step of `swap-clusters`. */
-const SWAP_MS = 300_000
+/**
+ * For how long replication between the sites may stop before that is a fault. A failover or a restart in either site takes less than a minute. A swap
+ * of sites gets the default time limit of one step of `swap-clusters`.
+ */
+export function toleratedInterruptionMs(isSwapping: boolean): number {
+  return isSwapping ? 300_000 : 60_000
+}
+
 /**
  * After this time an urgent fault is reported as lasting: another system identifier, two primaries, or a primary site that does not answer at all.
  * A failover explains none of these, because the standbys of a site go on answering during it.
@@ -198,7 +202,7 @@ export class OtherSiteWatch {
       cause === 'other_data' || cause === 'two_primaries' || (cause === 'silent' && this.#viewpoint.isSilenceUrgent)
     const isLasting =
       (isUrgent && forMs >= URGENT_FAULT_MS) ||
-      elapsedMs(anyFaultSince, now) >= (round.isSwapping ? SWAP_MS : ROUTINE_MS)
+      elapsedMs(anyFaultSince, now) >= toleratedInterruptionMs(round.isSwapping)
     const foreign = cause === 'other_data' ? server : null
     const detail = foreign?.systemIdentifier ?? (cause === 'silent' || cause === 'unasked' ? errorOf(round) : null)
     return { cause, forMs, isLasting, detail, major: foreign && foreign.major !== round.major ? foreign.major : null }

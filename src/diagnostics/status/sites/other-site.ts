@@ -10,14 +10,14 @@ import type { OtherSiteReport } from '../../../ports/other-site.ts'
 import { type ClusterFacts, leaderOf } from '../facts.ts'
 import { type OtherSiteState, otherSiteState } from './other-site-report.ts'
 
-function reportOf(facts: ClusterFacts): OtherSiteReport | null {
+function siteReportOf(facts: ClusterFacts): OtherSiteReport | null {
   return leaderOf(facts)?.report.otherSite ?? null
 }
 
 /** @returns `null` for a cluster without `partner_site` */
 export function otherSiteOf(facts: ClusterFacts): OtherSiteState | null {
   const hasPartner = parsePartnerSite(facts.view.config?.document['partner_site']) !== null
-  return hasPartner ? otherSiteState(reportOf(facts), facts.settings.standbyCluster !== null) : null
+  return hasPartner ? otherSiteState(siteReportOf(facts), facts.settings.standbyCluster !== null) : null
 }
 
 /**
@@ -25,12 +25,12 @@ export function otherSiteOf(facts: ClusterFacts): OtherSiteState | null {
  * gives no usable answer.
  */
 export function explainsMissingWal(facts: ClusterFacts): boolean {
-  const fault = reportOf(facts)?.fault
+  const fault = siteReportOf(facts)?.fault
   return fault?.isLasting === true && fault.cause !== 'unasked'
 }
 
 export function otherSiteProblem(facts: ClusterFacts): Found | null {
-  const report = reportOf(facts)
+  const report = siteReportOf(facts)
   if (!report?.fault?.isLasting) return null
   const isStandbySite = facts.settings.standbyCluster !== null
   const codes = {
@@ -52,7 +52,7 @@ export function unguardedSite(facts: ClusterFacts): Found | null {
   if (parsePartnerSite(document['partner_site']) === null)
     return OTHER_SITE_SLOT in settings.permanentSlots ? found('site_unguarded', { isKeptOpen: false }) : null
   if (isKeptOpen(document)) return found('site_unguarded', { isKeptOpen: true })
-  const because = reportOf(facts)?.closure
+  const because = siteReportOf(facts)?.closure
   // A swap of the sites' roles passes through such states on purpose.
   return because && !settings.standbyCluster && !settings.clusterSwap ? found('site_would_close', { because }) : null
 }
@@ -61,7 +61,7 @@ export function unguardedSite(facts: ClusterFacts): Found | null {
 export function missingSiteBackups(facts: ClusterFacts): Found | null {
   const { settings, view } = facts
   const expects = expectsBackups(view.config?.document ?? {})
-  if (settings.standbyCluster || settings.backup || reportOf(facts)?.archives !== false || expects === false)
+  if (settings.standbyCluster || settings.backup || siteReportOf(facts)?.archives !== false || expects === false)
     return null
   return found('site_without_backups', { isExpected: expects === true })
 }
