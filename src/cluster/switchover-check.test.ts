@@ -91,10 +91,14 @@ test('13.1 the old field "member" is used if candidate is empty, and an empty sc
 })
 
 test('13.1 scheduled_at keeps its time zone offset', () => {
-  const checked = checkRequest('switchover', { leader: 'a', scheduled_at: FUTURE }, {
-    paused: false,
-    wallMs: NOW,
-  })
+  const checked = checkRequest(
+    'switchover',
+    { leader: 'a', scheduled_at: FUTURE },
+    {
+      paused: false,
+      wallMs: NOW,
+    },
+  )
   assert.ok(checked.kind === 'valid' && checked.request.scheduledAt)
   assert.equal(printTimestamp(checked.request.scheduledAt), FUTURE)
 })

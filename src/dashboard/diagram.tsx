@@ -1,7 +1,7 @@
 import { progressText, type RunningWork, shareDone } from '../cluster/reports/work-progress.ts'
 import { bytesText, spanText } from '../cluster/text/quantities.ts'
-import { roleCell } from '../diagnostics/status/views/member-texts.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
+import { roleCell } from '../diagnostics/status/views/member-texts.ts'
 import { type LinkKind, type TopologyNode, topologyOf } from '../diagnostics/status/views/topology.ts'
 
 const LINKS: Readonly<Record<LinkKind, string>> = {

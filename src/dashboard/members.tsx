@@ -1,7 +1,7 @@
 import { bytesText, spanText } from '../cluster/text/quantities.ts'
-import { roleCell, takeoverCell, witnessWords } from '../diagnostics/status/views/member-texts.ts'
 import type { Witness } from '../diagnostics/status/reading/read-state.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
+import { roleCell, takeoverCell, witnessWords } from '../diagnostics/status/views/member-texts.ts'
 import { type TreeEntry, treesOf } from '../diagnostics/status/views/trees.ts'
 import { MemberActions } from './actions.tsx'
 import type { Model } from './model.ts'

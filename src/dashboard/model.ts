@@ -1,6 +1,6 @@
 import type { JournalEvent } from '../diagnostics/incidents/events.ts'
-import type { RolePeriod, Span } from '../diagnostics/incidents/lanes.ts'
 import type { Incident } from '../diagnostics/incidents/incident.ts'
+import type { RolePeriod, Span } from '../diagnostics/incidents/lanes.ts'
 import type { Action } from '../diagnostics/status/advice/actions.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import type { Histories } from '../diagnostics/status/views/wal-series.ts'

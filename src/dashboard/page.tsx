@@ -2,15 +2,15 @@
  * The layout of the web dashboard: whether clients can write (the verdict), the open problems, the last incident, and then the details.
  */
 import { spanText } from '../cluster/text/quantities.ts'
-import { incidentText, incidentTitle } from '../diagnostics/incidents/print.ts'
-import { reasonWords } from '../diagnostics/incidents/reasons.ts'
 import { hasLeaderChangedSince, lastMajorIncident, leaderChangedText } from '../diagnostics/incidents/find-incidents.ts'
 import type { Incident } from '../diagnostics/incidents/incident.ts'
-import { otherLosses } from '../diagnostics/status/views/member-texts.ts'
+import { incidentText, incidentTitle } from '../diagnostics/incidents/print.ts'
+import { reasonWords } from '../diagnostics/incidents/reasons.ts'
 import { byUrgency, type Item, isOutage, itemsOf } from '../diagnostics/status/problems/items.ts'
 import { databaseLine } from '../diagnostics/status/reading/database.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import { VERDICTS } from '../diagnostics/status/verdict-codes.ts'
+import { otherLosses } from '../diagnostics/status/views/member-texts.ts'
 import { noFailoverText } from '../diagnostics/status/views/overview.ts'
 import { ClusterActions, Dialog } from './actions.tsx'
 import { HostAndSessions } from './activity.tsx'
@@ -208,7 +208,11 @@ function LastIncident({ model: { incidents, copied, state } }: { readonly model:
         <details>
           <summary>{others.length} more in the last 24 hours</summary>
           {others.map((incident) => (
-            <IncidentDetails key={`${incident.from} ${incident.subject}`} incident={incident} title={incidentTitle(incident)} />
+            <IncidentDetails
+              key={`${incident.from} ${incident.subject}`}
+              incident={incident}
+              title={incidentTitle(incident)}
+            />
           ))}
         </details>
       )}

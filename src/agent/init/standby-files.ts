@@ -1,4 +1,4 @@
-import { countedHostsIn, ruleFields, hostsIn, rulesIn, withReporting } from '../../cluster/connections/listed-hosts.ts'
+import { countedHostsIn, hostsIn, ruleFields, rulesIn, withReporting } from '../../cluster/connections/listed-hosts.ts'
 import { configForOtherSite, OTHER_SITE_SLOT } from '../../cluster/connections/other-site.ts'
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { AGENT_GRACE_MS } from '../../cluster/keys/peer-lease.ts'

@@ -14,7 +14,7 @@ import {
   unknownSite,
 } from '../../cluster/switchover-check.ts'
 import { whyNoWrites } from '../../cluster/switchover-writes.ts'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { printTimestamp } from '../../cluster/text/timestamp.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
@@ -49,7 +49,9 @@ async function serveManualRequest(calledAs: ManualAction, requestBody: Body, cal
   const body = parseBody(requestBody, 'required')
   if (body.kind === 'bad') return badRequest(call, body)
   const raw = body.object
-  const shown = [raw['leader'], requestedCandidate(raw), raw['scheduled_at']].map((value) => textForm(value === '' ? null : value))
+  const shown = [raw['leader'], requestedCandidate(raw), raw['scheduled_at']].map((value) =>
+    textForm(value === '' ? null : value),
+  )
   call.log.info(`received ${calledAs} request with leader=${shown[0]} candidate=${shown[1]} scheduled_at=${shown[2]}`)
   return checkAndWrite(calledAs, raw, call, false)
 }

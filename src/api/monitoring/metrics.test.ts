@@ -110,7 +110,9 @@ function tellingAll(): string {
     ],
     archiving: { state: 'failing', sinceMs: 0, file: null, lastArchivedMs: null, waitingBytes: null, waitingFiles: 7 },
     cycles: { cycles: 4, tookMs: 500 },
-    divergedWal: [parseDivergedWal({ found_at: 9500, commits: 3, directory: '/d', save_error: 'ENOSPC' }) ?? assert.fail()],
+    divergedWal: [
+      parseDivergedWal({ found_at: 9500, commits: 3, directory: '/d', save_error: 'ENOSPC' }) ?? assert.fail(),
+    ],
     progress: { stalls: [{ cause: 'disk_stalled', forMs: 4500, confirmed: true, detail: '' }], failover: null },
     backups: {
       ageSeconds: 1,

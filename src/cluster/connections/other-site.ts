@@ -1,6 +1,6 @@
 import { clusterSettings, DEFAULT_TIMING, permanentSlotsKey } from '../settings/settings.ts'
 import { type JsonObject, sectionOf } from '../text/json.ts'
-import { ruleFields, hostNetwork, hostsIn, rulesIn } from './listed-hosts.ts'
+import { hostNetwork, hostsIn, ruleFields, rulesIn } from './listed-hosts.ts'
 
 /*
  * A cluster made by `matriarch init` keeps three settings for the cluster in its other site: `pg_hba` rules, a slot and `partner_site`. The rules

@@ -133,7 +133,8 @@ export function sharedWalEnd(
     const clusterSwitch = records.find((record) => record.timeline === switched.timeline)
     const differs =
       clusterSwitch &&
-      (clusterSwitch.writtenSwitchpoint ?? clusterSwitch.switchpoint) !== (switched.writtenSwitchpoint ?? switched.switchpoint)
+      (clusterSwitch.writtenSwitchpoint ?? clusterSwitch.switchpoint) !==
+        (switched.writtenSwitchpoint ?? switched.switchpoint)
     return differs ? [clusterSwitch.switchpoint, switched.switchpoint] : []
   })
   if (own !== UNKNOWN_TIMELINE && own < clusterTimeline(history)) {

@@ -34,6 +34,7 @@ export function printPartnerRecord({ timeline, was }: PartnerRecord): JsonObject
 export function parsePartnerRecord(value: Json | undefined): PartnerRecord | null {
   const record = s.read(PartnerRecord, value)
   if (!record) return null
-  const was = record.was ?? (record.promotions && 'primary') ?? (record.forks && 'forked') ?? (record.errors && 'failing')
+  const was =
+    record.was ?? (record.promotions && 'primary') ?? (record.forks && 'forked') ?? (record.errors && 'failing')
   return was && { timeline: record.timeline, was }
 }

@@ -23,7 +23,10 @@ export function misleadsRewind(target: Ancestry, source: Ancestry): boolean {
   const realFork = Math.min(...ends.map(({ switchpoint }) => switchpoint))
   const assumedFork = Math.min(...ends.map(({ switchpoint, writtenSwitchpoint }) => writtenSwitchpoint ?? switchpoint))
   return (
-    assumedFork > realFork || target.history.some(({ switchpoint, writtenSwitchpoint }) => writtenSwitchpoint !== undefined && realFork <= switchpoint)
+    assumedFork > realFork ||
+    target.history.some(
+      ({ switchpoint, writtenSwitchpoint }) => writtenSwitchpoint !== undefined && realFork <= switchpoint,
+    )
   )
 }
 

@@ -21,7 +21,9 @@ export function withInServiceTime(history: string, nowMs: number): string {
 export function readPitr(reason: string): { readonly forkMs: number | null; readonly sinceMs: number | null } | null {
   const [postgresReason = '', since] = reason.split(IN_SERVICE)
   const found = STOPPED_AT_TARGET.exec(postgresReason)
-  return found || since !== undefined ? { forkMs: parseEpochMs(found?.[1] ?? ''), sinceMs: parseEpochMs(since ?? '') } : null
+  return found || since !== undefined
+    ? { forkMs: parseEpochMs(found?.[1] ?? ''), sinceMs: parseEpochMs(since ?? '') }
+    : null
 }
 
 /** Whether this reason from a history file describes a recovery to a target that Matriarch put into service at `atMs` or later. */

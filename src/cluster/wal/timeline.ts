@@ -101,7 +101,8 @@ export function withRealEnds(lines: readonly TimelineSwitch[]): TimelineSwitch[]
   // The lowest switchpoint among the lines that come later in the file.
   let least: Lsn | null = null
   const newestFirst = lines.toReversed().map((line) => {
-    if (least !== null && least < line.switchpoint) return { ...line, switchpoint: least, writtenSwitchpoint: line.switchpoint }
+    if (least !== null && least < line.switchpoint)
+      return { ...line, switchpoint: least, writtenSwitchpoint: line.switchpoint }
     least = line.switchpoint
     return line
   })
@@ -110,7 +111,10 @@ export function withRealEnds(lines: readonly TimelineSwitch[]): TimelineSwitch[]
 
 /** The lines as the file has them. They identify a history, and PostgreSQL's own tools go by them. */
 export function asWritten(switches: readonly TimelineSwitch[]): TimelineSwitch[] {
-  return switches.map(({ writtenSwitchpoint, ...line }) => ({ ...line, switchpoint: writtenSwitchpoint ?? line.switchpoint }))
+  return switches.map(({ writtenSwitchpoint, ...line }) => ({
+    ...line,
+    switchpoint: writtenSwitchpoint ?? line.switchpoint,
+  }))
 }
 
 /**

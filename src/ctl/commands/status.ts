@@ -3,9 +3,9 @@ import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
 import { describe, found, unknownCircumstances } from '../../cluster/problems/table.ts'
 import type { Problem } from '../../cluster/reports/problem.ts'
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
-import { incidentDocument } from '../../diagnostics/incidents/print.ts'
 import { findIncidents, isRefusalToLead, lastMajorIncident } from '../../diagnostics/incidents/find-incidents.ts'
 import type { Incident } from '../../diagnostics/incidents/incident.ts'
+import { incidentDocument } from '../../diagnostics/incidents/print.ts'
 import { EXIT, exitCode } from '../../diagnostics/status/exit-code.ts'
 import {
   isAboutDivergedCommits,

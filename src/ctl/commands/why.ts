@@ -4,7 +4,6 @@ import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { printJson } from '../../cluster/text/json.ts'
 import { costDocument, costLines, withComparedWal } from '../../diagnostics/incidents/cost.ts'
 import { type MemberJournal, mergedEvents } from '../../diagnostics/incidents/events.ts'
-import { incidentDocument, incidentText, incidentTitle } from '../../diagnostics/incidents/print.ts'
 import {
   findIncidents,
   hasLeaderChangedSince,
@@ -12,6 +11,7 @@ import {
   leaderChangedText,
 } from '../../diagnostics/incidents/find-incidents.ts'
 import type { Incident } from '../../diagnostics/incidents/incident.ts'
+import { incidentDocument, incidentText, incidentTitle } from '../../diagnostics/incidents/print.ts'
 import { failoverWords } from '../../diagnostics/status/problems/stalls.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
 import { noDcsAccessField, noDcsAccessNotice } from '../application-host/router-file.ts'

@@ -4,7 +4,13 @@
  */
 
 import { clusterTimeline } from '../../cluster/keys/history.ts'
-import { lackWords, lastLeaderOf, provenMissingBytes, type ReportedEnd, sharedEnd } from '../../cluster/keys/last-leader.ts'
+import {
+  lackWords,
+  lastLeaderOf,
+  provenMissingBytes,
+  type ReportedEnd,
+  sharedEnd,
+} from '../../cluster/keys/last-leader.ts'
 import { type Member, type MemberData, mayBePromoted } from '../../cluster/keys/member.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { type ClusterView, isSystemIdentifier, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'

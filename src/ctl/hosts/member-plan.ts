@@ -1,9 +1,9 @@
 import { isIP } from 'node:net'
 import {
   countedHostsIn,
-  fields,
   hostNetwork,
   hostsIn,
+  ruleFields,
   rulesIn,
   withReporting,
 } from '../../cluster/connections/listed-hosts.ts'
@@ -195,7 +195,7 @@ function forecastNotes(
 
 const voterHost = ({ address }: RaftMember): string => splitHostPort(address, null).host
 /** Whether a pg_hba.conf rule is for exactly this host, by its fourth field, the address. */
-const isFor = (rule: string, address: string): boolean => fields(rule)[3] === hostNetwork(address)
+const isFor = (rule: string, address: string): boolean => ruleFields(rule)[3] === hostNetwork(address)
 
 function withRuleCopy(rule: string, own: string, joining: string): readonly string[] {
   return isFor(rule, own) ? [rule, rule.replace(hostNetwork(own), hostNetwork(joining))] : [rule]

@@ -1,5 +1,5 @@
 /* Compares the description of `matriarchctl provision` with what a cluster has. This module is pure. */
-import { ruleFields, hostNetwork, hostsIn, rulesIn } from '../../cluster/connections/listed-hosts.ts'
+import { hostNetwork, hostsIn, ruleFields, rulesIn } from '../../cluster/connections/listed-hosts.ts'
 import { otherSiteHosts } from '../../cluster/connections/other-site.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseInteger } from '../../cluster/text/values.ts'

@@ -1,7 +1,7 @@
 /** The checks before `raft add` readmits a host that `matriarchctl recover` left out, or that `member remove` removed. */
 
 import { isIP } from 'node:net'
-import { ruleFields, hostNetwork, hostsIn, rulesIn } from '../../cluster/connections/listed-hosts.ts'
+import { hostNetwork, hostsIn, ruleFields, rulesIn } from '../../cluster/connections/listed-hosts.ts'
 import type { HostReport } from '../../cluster/reports/host-report.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseSuccessor } from '../../raft/node/lineage.ts'

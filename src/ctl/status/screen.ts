@@ -1,15 +1,15 @@
 /* Lays out the text of `matriarchctl status`. It must fit one terminal screen, so optional parts are left out one by one until it does. */
 import { progressText } from '../../cluster/reports/work-progress.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
-import { incidentTitle } from '../../diagnostics/incidents/print.ts'
-import { reasonWords } from '../../diagnostics/incidents/reasons.ts'
 import { hasLeaderChangedSince, leaderChangedText } from '../../diagnostics/incidents/find-incidents.ts'
 import type { Incident } from '../../diagnostics/incidents/incident.ts'
-import { otherLosses, roleCell, takeoverCell, witnessWords } from '../../diagnostics/status/views/member-texts.ts'
+import { incidentTitle } from '../../diagnostics/incidents/print.ts'
+import { reasonWords } from '../../diagnostics/incidents/reasons.ts'
 import { byUrgency, isOutage } from '../../diagnostics/status/problems/items.ts'
 import { databaseLine } from '../../diagnostics/status/reading/database.ts'
 import type { ClusterState, MemberState } from '../../diagnostics/status/state.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
+import { otherLosses, roleCell, takeoverCell, witnessWords } from '../../diagnostics/status/views/member-texts.ts'
 import { displayWidth, wrap } from '../../terminal/width.ts'
 import { canWaitLines, type TodoOmissions, todoLines } from './todo.ts'
 

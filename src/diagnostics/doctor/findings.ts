@@ -86,7 +86,9 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
     found.some((one) => one.code === (REPEATS[reason] ?? reason) && (member ?? one.member) === one.member)
   const isLeftOut = (one: Problem): boolean =>
     isRepeated(one) ||
-    (one.reason === 'local_commits' && state.settings.sync !== 'off' && Boolean(reference?.local_commit_sources.length)) ||
+    (one.reason === 'local_commits' &&
+      state.settings.sync !== 'off' &&
+      Boolean(reference?.local_commit_sources.length)) ||
     (outage ? one.reason === 'bad_verdict' : state.members.some(({ name, answers }) => name === one.member && !answers))
   return [
     ...(outage ? [outage] : []),
@@ -182,7 +184,9 @@ function slotsOnlyOnReference({ state, members, reference }: Cluster): DoctorFin
   ]
   const slots = reference.server.physical_slots.filter((slot) => !known.includes(slot))
   return (
-    replicas.length > 0 && slots.length > 0 && doctorFinding('physical_slot_unmanaged', { model: reference.name, slots })
+    replicas.length > 0 &&
+    slots.length > 0 &&
+    doctorFinding('physical_slot_unmanaged', { model: reference.name, slots })
   )
 }
 

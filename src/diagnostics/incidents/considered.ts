@@ -1,7 +1,7 @@
 import { isStep, textOf } from './events.ts'
+import type { Incident } from './incident.ts'
 import { isLockAcquisition } from './lock-events.ts'
 import { candidateVerdictText } from './step-words.ts'
-import type { Incident } from './incident.ts'
 
 /* Tells for `matriarchctl why` how the members judged each candidate in an election. */
 

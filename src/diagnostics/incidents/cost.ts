@@ -4,11 +4,11 @@
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { divergedWalIn } from './diverged-commits.ts'
-import { isStep, type JournalEvent, numberOf } from './events.ts'
-import { isLockAcquisition, isLockLoss, isPromotion, isLeading } from './lock-events.ts'
 import { endOfPromotion, incidentDurations } from './durations.ts'
-import { duration } from './step-words.ts'
+import { isStep, type JournalEvent, numberOf } from './events.ts'
 import type { Incident } from './incident.ts'
+import { isLeading, isLockAcquisition, isLockLoss, isPromotion } from './lock-events.ts'
+import { duration } from './step-words.ts'
 
 /** Marks each incident after which the former primary's own journal shows what became of its WAL. */
 export function withComparedWal(incidents: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {

@@ -1,8 +1,8 @@
 /* Works out for `matriarchctl why` how long the phases of an incident took. */
 import { isStep, type JournalEvent, numberOf } from './events.ts'
-import { isLockAcquisition, isLockLoss, isRelease, isLossAfterShutdown, isPromotion } from './lock-events.ts'
 import type { Incident } from './incident.ts'
 import { causesOf } from './leader-changes.ts'
+import { isLockAcquisition, isLockLoss, isLossAfterShutdown, isPromotion, isRelease } from './lock-events.ts'
 import { revocationWords } from './reasons.ts'
 import { actionText } from './step-words.ts'
 

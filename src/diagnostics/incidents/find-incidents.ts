@@ -2,15 +2,15 @@ import type { Decided, Done, Seen } from '../../cluster/reports/journal-event.ts
 import { askerIn } from './asker.ts'
 import { withDivergedCommits } from './diverged-commits.ts'
 import { isStep, type JournalEvent } from './events.ts'
-import { isLockLoss, loserOf, isStoreSilent, isPromotion } from './lock-events.ts'
+import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 import { leaderChanges } from './leader-changes.ts'
+import { isLockLoss, isPromotion, isStoreSilent, loserOf } from './lock-events.ts'
 import { isHealthyCycleResult, isNotable } from './notable.ts'
 import { withOutages } from './outages.ts'
 import { withPlannedWork } from './planned.ts'
 import { withStandingProblems } from './problems.ts'
 import { acrossRejoins, withPromotions } from './sites.ts'
 import { isEndedStall, withStalls } from './stalls.ts'
-import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 
 /*
  * Groups the members' merged journal events into the incidents of `matriarchctl why`. Changes of leader are found first, and the remaining
@@ -25,7 +25,9 @@ const SAME_INCIDENT_MS = 30_000
 export function findIncidents(events: readonly JournalEvent[]): readonly Incident[] {
   // A rejoin and a promotion of a whole site are incidents of their own, and the events between two rejoins are examined separately.
   const all = withPromotions(acrossRejoins(events, incidentsIn), events)
-  const incidents = all.map((incident) => withLateStartFlag(incident, events)).sort((one, other) => one.from - other.from)
+  const incidents = all
+    .map((incident) => withLateStartFlag(incident, events))
+    .sort((one, other) => one.from - other.from)
   const explained = withDivergedCommits(withStandingProblems(incidents, events), events)
   return [...explained, ...pausesIn(events)].sort((one, other) => one.from - other.from)
 }

@@ -1,8 +1,8 @@
 import { askerIn } from './asker.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { isLockAcquisition, isLockLoss, loserOf, lastLeaderIn, isStoreSilent, isRelease } from './lock-events.ts'
-import { isHealthyCycleResult, isNotable, roleInCycle, wasFollowing } from './notable.ts'
 import type { Incident, Request } from './incident.ts'
+import { isLockAcquisition, isLockLoss, isRelease, isStoreSilent, lastLeaderIn, loserOf } from './lock-events.ts'
+import { isHealthyCycleResult, isNotable, roleInCycle, wasFollowing } from './notable.ts'
 
 /*
  * Finds the failovers and switchovers in the members' merged journals, for `matriarchctl why`. Each acquisition of the leader lock makes one

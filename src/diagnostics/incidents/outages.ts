@@ -1,7 +1,7 @@
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { isLockAcquisition, isLockLoss, loserOf, isStoreSilent, isPromotion, isLeading } from './lock-events.ts'
-import { isHealthyCycleResult, isNotable, roleInCycle } from './notable.ts'
 import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
+import { isLeading, isLockAcquisition, isLockLoss, isPromotion, isStoreSilent, loserOf } from './lock-events.ts'
+import { isHealthyCycleResult, isNotable, roleInCycle } from './notable.ts'
 
 /**
  * When all hosts lose power, no journal records a cause: there is only a gap, followed by starts, crashes and an

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CycleRecord, TimedEntry } from '../../ports/journal.ts'
 import { type MemberJournal, mergedEvents } from './events.ts'
-import { incidentText } from './print.ts'
 import { findIncidents, lastMajorIncident } from './find-incidents.ts'
 import type { Incident } from './incident.ts'
+import { incidentText } from './print.ts'
 
 let number = 0
 const T0 = 1_800_000_000_000

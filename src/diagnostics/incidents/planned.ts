@@ -1,7 +1,7 @@
 import { isStep, type JournalEvent, textOf } from './events.ts'
+import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 import { isLockLoss } from './lock-events.ts'
 import { stepWords } from './step-words.ts'
-import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 
 /*
  * An upgrade or a restore stops PostgreSQL and may take the lock anew, which in the journals looks like a crash or a failover. This file makes

@@ -3,11 +3,18 @@ import { namesText } from '../../cluster/text/quantities.ts'
 import { printSeconds } from '../../cluster/text/timestamp.ts'
 import { consideredIn } from './considered.ts'
 import { divergedWalIn, lostCommitLines } from './diverged-commits.ts'
-import { isStep, type JournalEvent, textOf } from './events.ts'
-import { decidingRule, isCleanHandover, isLockRegainedUnexplained, isRunningPrimaryAdopted, isSiteDemotion, reasonWords } from './reasons.ts'
 import { incidentDurations } from './durations.ts'
-import { duration, stepWords } from './step-words.ts'
+import { isStep, type JournalEvent, textOf } from './events.ts'
 import type { Incident } from './incident.ts'
+import {
+  decidingRule,
+  isCleanHandover,
+  isLockRegainedUnexplained,
+  isRunningPrimaryAdopted,
+  isSiteDemotion,
+  reasonWords,
+} from './reasons.ts'
+import { duration, stepWords } from './step-words.ts'
 
 /* Prints an incident for `matriarchctl why`, as text or as JSON. */
 
@@ -105,7 +112,9 @@ export function incidentText(incident: Incident, cost: readonly string[] = []): 
       ({ by, member, words, rule }) =>
         `    ${member} ${words}${rule ? ` [rule ${rule}]` : ''}${by === member ? '' : ` (as ${by} saw it)`}`,
     ),
-    ...incidentDurations(incident).map(({ what, ms, isLimit }) => `  ${isLimit ? 'Up to' : 'Took'} ${duration(ms)}: ${what}`),
+    ...incidentDurations(incident).map(
+      ({ what, ms, isLimit }) => `  ${isLimit ? 'Up to' : 'Took'} ${duration(ms)}: ${what}`,
+    ),
     '  Timeline:',
     ...steps(incident).map(({ at, member, text }) => `    ${clockTime(at)}  ${member.padEnd(width)}  ${text}`),
   ]

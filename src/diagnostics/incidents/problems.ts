@@ -1,7 +1,7 @@
 import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { causesOf } from './leader-changes.ts'
 import type { Incident, IncidentKind } from './incident.ts'
+import { causesOf } from './leader-changes.ts'
 
 /** These problems can cost a member its role or stop its server. */
 const DISABLING: readonly ProblemCode[] = ['raft_storage', 'disk_full', 'data_unusable', 'cannot_start']

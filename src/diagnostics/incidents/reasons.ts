@@ -2,20 +2,21 @@
 import { namesText } from '../../cluster/text/quantities.ts'
 import { printSeconds } from '../../cluster/text/timestamp.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
-import { isLockAcquisition, isLockLoss, isStoreSilent, isRelease, isLossAfterShutdown } from './lock-events.ts'
+import type { Incident, Outage } from './incident.ts'
 import { causesOf } from './leader-changes.ts'
+import { isLockAcquisition, isLockLoss, isLossAfterShutdown, isRelease, isStoreSilent } from './lock-events.ts'
 import { isNotable, wasFollowing } from './notable.ts'
 import { plannedWorkOf } from './planned.ts'
 import { problemWords, reportedTexts } from './problems.ts'
 import { stallReason } from './stalls.ts'
-import { actionText, fromToPhrase, stepWords } from './step-words.ts'
-import type { Incident, Outage } from './incident.ts'
+import { fromToPhrase, stepWords } from './step-words.ts'
 
 /** Explains why the incident happened, and what delayed it. */
 export function reasonWords(incident: Incident): string {
   const stall = stallReason(incident)
   // A stall is the whole cause, unless an operator asked for the change. It then follows the request as a second sentence.
-  const cause = stall !== null && !incident.request ? [stall] : [firstCause(incident), ...(stall === null ? [] : [stall])]
+  const cause =
+    stall !== null && !incident.request ? [stall] : [firstCause(incident), ...(stall === null ? [] : [stall])]
   return [...new Set([...cause, ...problemWords(incident), ...delaySentences(incident)])].join(' ')
 }
 
@@ -53,7 +54,8 @@ function firstCause(incident: Incident): string {
   }
   const events = causesOf(incident)
   if (incident.kind === 'bootstrap') return 'There was no cluster yet.'
-  if (isRunningPrimaryAdopted(incident)) return `${subject} ran as a primary already, and no member had the leader lock.`
+  if (isRunningPrimaryAdopted(incident))
+    return `${subject} ran as a primary already, and no member had the leader lock.`
   if (isLockRegainedUnexplained(incident))
     return `${subject} lost the leader lock and took it again, as after a restart or matriarchctl restore. Its journal cannot be read now.`
   if (incident.kind === 'refusal' || isStep(anchor, 'saw', 'backend crashed'))
@@ -105,7 +107,8 @@ export function isSiteDemotion(incident: Incident): boolean {
 /** Whether a running primary took the lock, as after an adoption, a change of agent or a move to another DCS. Nothing has failed then. */
 export function isRunningPrimaryAdopted(incident: Incident): boolean {
   const { kind, leaders, events } = incident
-  if (kind !== 'failover' || !leaders || incident.outage || decidingRule(incident)?.rule !== 'acquired-lock') return false
+  if (kind !== 'failover' || !leaders || incident.outage || decidingRule(incident)?.rule !== 'acquired-lock')
+    return false
   return (
     leaders.before === null ||
     (leaders.before === leaders.after && causeInOwnJournal(leaders.after, events, incident) === null)

@@ -2,8 +2,8 @@
 // all members replace their data by a copy of the partner site. A promotion keeps the leader and a rejoin replaces it, so by the leader lock alone
 // the first would be no incident, and the second a failover.
 import { isStep, type JournalEvent } from './events.ts'
-import { isNotable } from './notable.ts'
 import { type Incident, incidentAt } from './incident.ts'
+import { isNotable } from './notable.ts'
 
 /** What the members do within this time after a promotion belongs to it. */
 const FOLLOW_MS = 30_000

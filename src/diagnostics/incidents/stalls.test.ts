@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { JournalEvent } from './events.ts'
-import { reasonWords } from './reasons.ts'
 import { findIncidents, lastMajorIncident } from './find-incidents.ts'
+import { reasonWords } from './reasons.ts'
 
 type Step = readonly [second: number, member: string, kind: string, what: string, detail: JsonObject]
 

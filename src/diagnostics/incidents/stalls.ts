@@ -1,9 +1,9 @@
 import { namesText } from '../../cluster/text/quantities.ts'
 import { causeWords } from '../stall-words.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
+import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 import { isStoreSilent } from './lock-events.ts'
 import { duration, stepWords } from './step-words.ts'
-import { type Incident, type IncidentKind, incidentAt } from './incident.ts'
 
 /**
  * In a stall a server runs but makes no progress, as on a hung disk. For `matriarchctl why`, this file decides from the journal whether a stall

@@ -7,11 +7,11 @@ import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { findingsOf } from '../doctor/findings.ts'
 import { clusterActions, memberActions } from './advice/actions.ts'
 import { failoverDelay, fastFailoverStatistics } from './forecast/fast-failover.ts'
-import { takeoverCell } from './views/member-texts.ts'
 import { readMember, readState } from './reading/read-state.ts'
 import { clusterStateOf } from './state.ts'
 import { factsOf, leader, NOW, replica, type Scene, WAL } from './testing/scenes.ts'
 import { VERDICT_RULES } from './verdict.ts'
+import { takeoverCell } from './views/member-texts.ts'
 import { summaryOf } from './views/overview.ts'
 
 const strictWith = (shown: JsonObject): Scene => ({

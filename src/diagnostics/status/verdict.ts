@@ -6,7 +6,20 @@ import { writeStall } from '../../cluster/reports/progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { namesText, spanText } from '../../cluster/text/quantities.ts'
 import { parseEpochMs } from '../../cluster/text/timestamp.ts'
-import { type AnsweringMember, answeringMembers, type ClusterFacts, followsItself, hasNoData, hasRecentDcsContact, isPrimary, leaderOf, primariesWithoutAgent, renamedLastLeader, successors, hasProblem } from './facts.ts'
+import {
+  type AnsweringMember,
+  answeringMembers,
+  type ClusterFacts,
+  followsItself,
+  hasNoData,
+  hasProblem,
+  hasRecentDcsContact,
+  isPrimary,
+  leaderOf,
+  primariesWithoutAgent,
+  renamedLastLeader,
+  successors,
+} from './facts.ts'
 import { isDataDiskFull } from './problems/disks.ts'
 import { sharedProblem } from './problems/shared-problems.ts'
 import { failoverWords, hasStall } from './problems/stalls.ts'

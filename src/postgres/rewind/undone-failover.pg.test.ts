@@ -62,13 +62,16 @@ after(() => herd.removeAll())
 
 test('for a server that missed a failover which a PITR has undone, pg_rewind would choose the wrong fork point, so the agent does not run it', async () => {
   const [first, second] = (await restored.dataDirectory.timelineHistory(timeline(3)))?.switches ?? []
-  assert.ok(first?.writtenSwitchpoint && second && first.writtenSwitchpoint > second.switchpoint, 'the positions of the file fall')
+  assert.ok(
+    first?.writtenSwitchpoint && second && first.writtenSwitchpoint > second.switchpoint,
+    'the positions of the file fall',
+  )
   assert.equal(first.switchpoint, second.switchpoint)
   const { username, password } = restored.config().postgresql.superuser
   const source = `host=127.0.0.1 port=${restored.port} dbname=postgres user=${username} password='${password}'`
   const said = await run('pg_rewind', '--dry-run', '-D', missed.dataDir, '--source-server', source)
   const assumed = /diverged at WAL location 0\/0*(\w+) on timeline 1/.exec(said)?.[1]
-  assert.equal(`0/${assumed}`, printLsn(first.written), said)
+  assert.equal(`0/${assumed}`, printLsn(first.writtenSwitchpoint), said)
   const outcome = await missed.recovery.rewind(restored.upstream, never)
   assert.deepEqual(outcome, { kind: 'failed', reason: MISLED_REWIND, sourceHealthy: true })
   assert.equal(await missed.dataDirectory.hasBackupLabel(), false)

@@ -2,10 +2,11 @@
  * Compares the incidents that `matriarchctl why` reports with what really happened. An incident may be missing if the journals that record it could
  * not be read. But whatever is reported must be true, whichever journals were read.
  */
-import { incidentText, incidentTitle } from '../../../src/diagnostics/incidents/print.ts'
-import { reasonWords } from '../../../src/diagnostics/incidents/reasons.ts'
+
 import { incidentDurations } from '../../../src/diagnostics/incidents/durations.ts'
 import type { Incident } from '../../../src/diagnostics/incidents/incident.ts'
+import { incidentText, incidentTitle } from '../../../src/diagnostics/incidents/print.ts'
+import { reasonWords } from '../../../src/diagnostics/incidents/reasons.ts'
 import { REWRITE_MS } from '../../../src/ports/journal-records.ts'
 import { type Checks, during, failed, hasLedLast, type Truth } from './truth.ts'
 

@@ -5,11 +5,11 @@ import { propose, unknownLoss } from '../../../cluster/problems/remedies.ts'
 import { describe, unknownCircumstances } from '../../../cluster/problems/table.ts'
 import { commandForScripts, type Problem, type Remedy, rootCauses } from '../../../cluster/reports/problem.ts'
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
-import { roleCell } from '../views/member-texts.ts'
 import { readState } from '../reading/read-state.ts'
 import { clusterStateOf } from '../state.ts'
 import { INCIDENTS } from '../testing/incidents.ts'
 import { factsOf, leader, replica, type Scene } from '../testing/scenes.ts'
+import { roleCell } from '../views/member-texts.ts'
 
 type Incident = keyof typeof INCIDENTS
 

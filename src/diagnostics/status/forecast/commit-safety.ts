@@ -21,9 +21,7 @@ export function synchronousLossRisk(
   const reasons = [
     localCommitText(leader),
     names !== undefined && !parseStandbyNames(names)?.count ? 'commits wait for no standby now' : null,
-    hasProblem(leader.report, 'sync_not_enforced')
-      ? 'they may not wait for a standby yet'
-      : null,
+    hasProblem(leader.report, 'sync_not_enforced') ? 'they may not wait for a standby yet' : null,
     withoutFsync.length > 0 ? `fsync is off on ${withoutFsync.join(', ')}` : null,
   ].filter((reason) => reason !== null)
   if (reasons.length > 0) return `commits may be lost, because ${reasons.join(', and ')}`

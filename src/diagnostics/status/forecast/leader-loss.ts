@@ -13,9 +13,21 @@ import {
   outcomeOfHostLoss,
   standbysNeeded,
 } from '../../../ha/leadership/succession/outcome.ts'
-import { type AnsweringMember, answeringMembers, type ClusterFacts, followsHistory, hasDiverged, hasRecentDcsContact, leaderOf, type SeenMember, successors, reportOf, hasProblem } from '../facts.ts'
-import { mayRealDataBeOutside } from '../problems/shared-problems.ts'
+import {
+  type AnsweringMember,
+  answeringMembers,
+  type ClusterFacts,
+  followsHistory,
+  hasDiverged,
+  hasProblem,
+  hasRecentDcsContact,
+  leaderOf,
+  reportOf,
+  type SeenMember,
+  successors,
+} from '../facts.ts'
 import { outdatedStandbyRisk } from '../problems/pending-restart.ts'
+import { mayRealDataBeOutside } from '../problems/shared-problems.ts'
 import { type Forecast } from '../reading/read-state.ts'
 import { hostAt, raftVotersOf } from '../store/raft-group.ts'
 import { dcsQuorumCaveat } from '../store/store-servers.ts'
@@ -118,7 +130,8 @@ function forecastOf(
       ? 'no member wins the election with the present WAL positions'
       : null)
   if (whyUnknown !== null) {
-    const because = obstacle === 'no quorum' ? `${whyUnknown}; as it stands, ${obstacleText(layout, obstacle)}` : whyUnknown
+    const because =
+      obstacle === 'no quorum' ? `${whyUnknown}; as it stands, ${obstacleText(layout, obstacle)}` : whyUnknown
     return { host, leaders, writes: 'unknown', because, lostBytes: null }
   }
   const lostBytes = isLeader ? (leaders.length === 0 ? null : lossOf(facts, leader, leaders).bytes) : 0
@@ -188,10 +201,8 @@ export function whyVerdictMayChange(facts: ClusterFacts, name: string): string |
   // Two reasons for rejecting a candidate normally last only one cycle. After a start of its server, a standby has not yet found where its WAL ends.
   // After a change of leader, it still reports the old timeline.
   const isWalEndUnknown = candidate?.verdict === 'unreachable' && report?.state === 'running' && report.inRecovery
-  if (isWalEndUnknown && !hasProblem(report, 'wal_incomplete'))
-    return 'has not proven the end of its WAL yet'
-  if (hasProblem(report, 'sync_not_enforced'))
-    return 'would be promoted only when its checkpointer is free'
+  if (isWalEndUnknown && !hasProblem(report, 'wal_incomplete')) return 'has not proven the end of its WAL yet'
+  if (hasProblem(report, 'sync_not_enforced')) return 'would be promoted only when its checkpointer is free'
   if (candidate?.verdict === 'old-timeline' && report?.isStreaming) return OLD_TIMELINE
   if (candidate?.verdict === 'too-few-votes' && reportsOldTimeline(facts, name)) return OLD_TIMELINE
   return candidate?.unknown ?? null

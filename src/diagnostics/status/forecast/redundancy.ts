@@ -7,7 +7,16 @@ import { type Redundancy } from '../../../cluster/problems/concluded/redundancy.
 import { type Found, found } from '../../../cluster/problems/table.ts'
 import type { Problem } from '../../../cluster/reports/problem.ts'
 import type { Layout, Obstacle } from '../../../ha/leadership/succession/outcome.ts'
-import { answeringMembers, type ClusterFacts, hasRecentDcsContact, isPrimary, leaderOf, type SeenMember, successors, hasProblem } from '../facts.ts'
+import {
+  answeringMembers,
+  type ClusterFacts,
+  hasProblem,
+  hasRecentDcsContact,
+  isPrimary,
+  leaderOf,
+  type SeenMember,
+  successors,
+} from '../facts.ts'
 import { absentVoters } from '../store/raft-group.ts'
 import { storeProblems } from '../store/store-servers.ts'
 import { verdictOf } from '../verdict.ts'

@@ -13,7 +13,7 @@ import {
 } from '../../../cluster/reports/rehearsal.ts'
 import { namesText, spanText } from '../../../cluster/text/quantities.ts'
 import { refusesAllStandbys } from '../../../ha/leadership/succession/hindrances.ts'
-import { answeringMembers, type ClusterFacts, leaderOf, successors, reportOf } from '../facts.ts'
+import { answeringMembers, type ClusterFacts, leaderOf, reportOf, successors } from '../facts.ts'
 import { type ClusterState } from '../reading/read-state.ts'
 
 type RehearsalState = NonNullable<ClusterState['rehearsal']>

@@ -7,7 +7,17 @@ import { localFault, lockObstacle } from '../../../ha/leadership/succession/hind
 import { obstacleText, outcomeOfHostLoss } from '../../../ha/leadership/succession/outcome.ts'
 import type { ElectionProspect } from '../../../ports/insight.ts'
 import { candidateVerdictText } from '../../incidents/step-words.ts'
-import { answeringMembers, brokenSlotsPhrase, type ClusterFacts, followsHistory, hasDiverged, hasRecentDcsContact, leaderOf, successors, reportOf } from '../facts.ts'
+import {
+  answeringMembers,
+  brokenSlotsPhrase,
+  type ClusterFacts,
+  followsHistory,
+  hasDiverged,
+  hasRecentDcsContact,
+  leaderOf,
+  reportOf,
+  successors,
+} from '../facts.ts'
 import { type Takeover } from '../reading/read-state.ts'
 import { layoutOf, whyVerdictMayChange } from './leader-loss.ts'
 import { whyNoCommits } from './rehearsal.ts'
@@ -83,7 +93,8 @@ function whyDcsBlocksTakeover(facts: ClusterFacts, member: string): string | nul
   const cutOff = answering.filter((one) => !hasRecentDcsContact(facts, one.name))
   const winsAmong = (members: readonly Member[]): boolean =>
     winnersAmong({ view, settings, name, request: null, becomes: 'lost' }, members).includes(member)
-  if (cutOff.length === 0 || winsAmong(answering.filter((one) => !cutOff.includes(one))) || !winsAmong(answering)) return null
+  if (cutOff.length === 0 || winsAmong(answering.filter((one) => !cutOff.includes(one))) || !winsAmong(answering))
+    return null
   const names = cutOff.map((one) => one.name)
   return `its election needs ${namesText(names, 'or')} to reach the DCS`
 }

@@ -7,7 +7,15 @@ import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
 import { isNofailover, isNostream, type Tags } from '../../../cluster/keys/tags.ts'
 import { failsafeMembers, lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
 import { isSyncBarred, syncMode } from '../../../cluster/settings/settings.ts'
-import { type AnsweringMember, answeringMembers, type ClusterFacts, hasRecentDcsContact, leaderOf, type SeenMember, reportOf } from '../facts.ts'
+import {
+  type AnsweringMember,
+  answeringMembers,
+  type ClusterFacts,
+  hasRecentDcsContact,
+  leaderOf,
+  reportOf,
+  type SeenMember,
+} from '../facts.ts'
 import { isSyncKeyInForce } from './commit-safety.ts'
 
 /** Why the keys that the leader maintains cannot be relied on; `null`: they can. */

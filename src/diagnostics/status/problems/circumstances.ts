@@ -8,7 +8,16 @@ import { needsAction } from '../../../cluster/reports/member-problem.ts'
 import type { Loss } from '../../../cluster/reports/problem.ts'
 import { sectionOf } from '../../../cluster/text/json.ts'
 import { parseBool } from '../../../cluster/text/values.ts'
-import { type AnsweringMember, answeringMembers, type ClusterFacts, hasNoData, hasRecentDcsContact, isPrimary, leaderOf, reportOf } from '../facts.ts'
+import {
+  type AnsweringMember,
+  answeringMembers,
+  type ClusterFacts,
+  hasNoData,
+  hasRecentDcsContact,
+  isPrimary,
+  leaderOf,
+  reportOf,
+} from '../facts.ts'
 
 export function circumstancesOf(facts: ClusterFacts, member: string | null): Circumstances {
   const { scope, view, settings, members } = facts

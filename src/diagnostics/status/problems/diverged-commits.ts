@@ -83,7 +83,8 @@ export function withHarmlessLossesAsNotes(
   const harmless = incidents.flatMap((incident) =>
     divergedWalIn(incident).flatMap((wal) => {
       // Without the time of the last commit it is only a guess that the restore undid the commits, so the note does not expire.
-      if (isRestore(incident)) return [{ wal, notes: undoneNotes(wal, wal.last_commit_at === null ? wal.found_at : at) }]
+      if (isRestore(incident))
+        return [{ wal, notes: undoneNotes(wal, wal.last_commit_at === null ? wal.found_at : at) }]
       return wal.unacknowledged ? [{ wal, notes: [found('diverged_commits', { wal, are: 'unacknowledged' })] }] : []
     }),
   )

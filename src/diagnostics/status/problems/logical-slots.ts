@@ -12,9 +12,7 @@ import { type AnsweringMember, brokenSlotsPhrase, type ClusterFacts, hasProblem 
 export function logicalSlotProblems({ name, report }: AnsweringMember, facts: ClusterFacts): readonly Found[] {
   if (report.inRecovery !== true || facts.settings.standbyCluster) return []
   const { view } = facts
-  const shortfall = hasProblem(report, 'slot_not_ready')
-    ? null
-    : brokenSlotsPhrase(facts, name)
+  const shortfall = hasProblem(report, 'slot_not_ready') ? null : brokenSlotsPhrase(facts, name)
   const lastCopies = Object.keys(memberNamed(view, name)?.data.logicalSlots ?? {})
     .filter((slot) => hasSlotGap(entryForSlot(view.status.logicalSlots, slot)))
     .map((slot) => found('slot_copy_intact', { name, slot }))

@@ -10,7 +10,18 @@ import { parseReplicaUpgrades } from '../../../cluster/reports/replica-upgrade.t
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { sectionOf } from '../../../cluster/text/json.ts'
 import { own } from '../../../cluster/text/schema.ts'
-import { type AnsweringMember, answeringMembers, type ClusterFacts, hasNoData, hasRecentDcsContact, isMisaddressed, leaderOf, type SeenMember, reportOf, hasProblem } from '../facts.ts'
+import {
+  type AnsweringMember,
+  answeringMembers,
+  type ClusterFacts,
+  hasNoData,
+  hasProblem,
+  hasRecentDcsContact,
+  isMisaddressed,
+  leaderOf,
+  reportOf,
+  type SeenMember,
+} from '../facts.ts'
 import { explainsMissingWal } from '../sites/other-site.ts'
 import { toleratedInterruptionMs } from '../sites/other-site-watch.ts'
 import { lostHostOf } from '../store/raft-group.ts'
@@ -18,9 +29,9 @@ import { verdictOf } from '../verdict.ts'
 import { diskProblems } from './disks.ts'
 import { divergedCommits } from './diverged-commits.ts'
 import { hasGap, logicalSlotProblems } from './logical-slots.ts'
-import { commonProblems, foreignDataProblem, SHARED_PROBLEMS } from './shared-problems.ts'
 import { stoppedLastLeader } from './pause.ts'
 import { pendingRestart } from './pending-restart.ts'
+import { commonProblems, foreignDataProblem, SHARED_PROBLEMS } from './shared-problems.ts'
 import { hasStall, stallProblems } from './stalls.ts'
 
 /** A member with another cluster's data, or one that does not answer, gets only that problem. "Not ready" is reported only if no check finds more. */
@@ -188,9 +199,7 @@ function standbyClusterWithoutWal({ name, report }: AnsweringMember, facts: Clus
   const source = remote.host ?? (remote.port === null ? null : `port ${remote.port}`)
   // If the agent does not say for how long it has had no WAL, a missing stream is reported at once, except during a swap of sites.
   const isLasting =
-    forMs === null
-      ? clusterSwap === null && source !== null
-      : forMs >= toleratedInterruptionMs(clusterSwap !== null)
+    forMs === null ? clusterSwap === null && source !== null : forMs >= toleratedInterruptionMs(clusterSwap !== null)
   return isLasting ? found('source_silent', { source, forMs, log: report.streamError }) : null
 }
 

@@ -4,7 +4,7 @@ import { lastLeaderOf } from '../../../cluster/keys/last-leader.ts'
 import { lockOwner } from '../../../cluster/keys/view.ts'
 import { type Found, found } from '../../../cluster/problems/table.ts'
 import { closesSite } from '../../../cluster/reports/member-problem.ts'
-import { type ClusterFacts, reportOf, hasProblem } from '../facts.ts'
+import { type ClusterFacts, hasProblem, reportOf } from '../facts.ts'
 import { verdictOf } from '../verdict.ts'
 
 export function pauseProblem(facts: ClusterFacts): Found | null {

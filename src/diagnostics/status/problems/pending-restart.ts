@@ -4,7 +4,7 @@ import { isNostream } from '../../../cluster/keys/tags.ts'
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import { needsRestart } from '../../../cluster/problems/known-errors.ts'
 import { type Found, found } from '../../../cluster/problems/table.ts'
-import { type AnsweringMember, answeringMembers, type ClusterFacts, successors, hasProblem } from '../facts.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts, hasProblem, successors } from '../facts.ts'
 
 function awaitsMinorUpgrade({ report }: AnsweringMember): boolean {
   return report.pendingNames.includes('server_version')
@@ -37,8 +37,7 @@ export function pendingRestart(member: AnsweringMember, facts: ClusterFacts): Fo
     changes: report.pendingRestart,
     mayNotReconnect: isAtRisk,
     hasFailed: report.problems.some(({ code, text }) => code === 'cannot_reach_leader' && needsRestart(text)),
-    revertedOn:
-      members.find((one) => hasProblem(one.report, 'parameters_reverted'))?.name ?? null,
+    revertedOn: members.find((one) => hasProblem(one.report, 'parameters_reverted'))?.name ?? null,
     how: isRolling ? 'rolling' : isOneOfSeveral ? 'all pending' : 'alone',
   })
 }

@@ -25,8 +25,8 @@ import { circumstancesOf } from './circumstances.ts'
 import { defaultReplicationProblem } from './default-replication.ts'
 import { hasReporterDiskFault, problemsOfMember } from './member-checks.ts'
 import { noPrimaryProblem } from './no-primary.ts'
-import { listedCommonProblems } from './shared-problems.ts'
 import { pauseProblem } from './pause.ts'
+import { listedCommonProblems } from './shared-problems.ts'
 
 /** Lists the cluster's problems, worst first, each cause with its consequences. */
 export function problemsOf(facts: ClusterFacts): readonly Problem[] {

@@ -5,7 +5,7 @@ import { type StallCause, type StallFailover, writeStall } from '../../../cluste
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { spanText } from '../../../cluster/text/quantities.ts'
 import { blockerWords } from '../../stall-words.ts'
-import { type AnsweringMember, type ClusterFacts, successors, reportOf } from '../facts.ts'
+import { type AnsweringMember, type ClusterFacts, reportOf, successors } from '../facts.ts'
 import { synchronousLossRisk } from '../forecast/commit-safety.ts'
 import { ownNamesText } from '../forecast/own-standby-names.ts'
 import type { MemberReport } from '../reading/report.ts'
