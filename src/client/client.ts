@@ -188,7 +188,7 @@ export class MatriarchClient {
     return this.#ask('POST', '/backups', order, options)
   }
 
-  /** Call this on the leader. It gives the superuser the password of that member's configuration. Agents before 5.6 refuse it with 501. */
+  /** Call this on the leader. It gives the superuser the password of that member's configuration. */
   setSuperuserPassword(options?: CallOptions): Promise<Answer> {
     return this.#ask('POST', '/superuser-password', undefined, options)
   }

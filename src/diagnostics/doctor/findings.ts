@@ -61,40 +61,52 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   const members: ExaminedMember[] = []
   for (const member of state.members) {
     const checkup = checkups.get(member.name) ?? 'it was not asked'
-    const server = typeof checkup === 'string' ? checkup : checkup.server
-    if (typeof checkup !== 'string')
-      found.push(...checkup.problems.map((one) => fromMemberProblem(member.name, one, state)))
+    if (typeof checkup === 'string') {
+      found.push({ ...notChecked(checkup), member: member.name })
+      continue
+    }
+    const { problems, server } = checkup
+    found.push(...problems.map((one) => fromMemberProblem(member.name, one, state)))
     if (typeof server === 'string') found.push({ ...notChecked(server), member: member.name })
-    else if (typeof checkup !== 'string') members.push({ ...member, ...checkup, server })
+    else members.push({ ...member, ...checkup, server })
   }
   const reference = members.find(({ isLeader }) => isLeader) ?? members[0]
-  if (reference) {
-    const cluster = { state, members, reference }
-    found.push(...CLUSTER_CHECKS.flatMap((check) => check(cluster) || []).map((one) => ({ ...one, member: null })))
-    for (const one of members)
-      found.push(
-        ...MEMBER_CHECKS.flatMap((check) => check(one, cluster) || [])
-          .filter(({ code }) => !(facts.reportingReplicas?.includes(one.name) && OF_SUCCESSORS.includes(code)))
-          .map((it) => ({ ...it, member: one.name })),
-      )
-  }
+  if (reference) found.push(...runChecks({ state, members, reference }, facts.reportingReplicas ?? []))
   found.push(...latentFindings(members))
+  return withStatusProblems(found, state, reference).sort(
+    (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),
+  )
+}
+
+function runChecks(cluster: Cluster, reportingReplicas: readonly string[]): readonly Finding[] {
+  const ofCluster = CLUSTER_CHECKS.flatMap((check) => check(cluster) || []).map((one) => ({ ...one, member: null }))
+  const ofMembers = cluster.members.flatMap((member) =>
+    MEMBER_CHECKS.flatMap((check) => check(member, cluster) || [])
+      .filter(({ code }) => !(reportingReplicas.includes(member.name) && OF_SUCCESSORS.includes(code)))
+      .map((one) => ({ ...one, member: member.name })),
+  )
+  return [...ofCluster, ...ofMembers]
+}
+
+/**
+ * Adds the problems of `status` that repeat no finding. Those of a member that does not answer are added only while clients cannot write, because one
+ * of them may say how to end the outage.
+ */
+function withStatusProblems(
+  found: readonly Finding[],
+  state: DoctorFacts['state'],
+  reference: ExaminedMember | undefined,
+): Finding[] {
   const outage = outageOf(state)
-  // A problem from `status` is left out if it would repeat a finding. The problems of a member that does not answer are normally left out too. They
-  // are kept while clients cannot write, because one of them may say how to end the outage.
+  const hasFoundLocalCommits = state.settings.sync !== 'off' && Boolean(reference?.local_commit_sources.length)
   const isRepeated = ({ member, reason }: Problem): boolean =>
-    found.some((one) => one.code === (REPEATS[reason] ?? reason) && (member ?? one.member) === one.member)
-  const isLeftOut = (one: Problem): boolean =>
-    isRepeated(one) ||
-    (one.reason === 'local_commits' &&
-      state.settings.sync !== 'off' &&
-      Boolean(reference?.local_commit_sources.length)) ||
-    (outage ? one.reason === 'bad_verdict' : state.members.some(({ name, answers }) => name === one.member && !answers))
-  return [
-    ...(outage ? [outage] : []),
-    ...found,
-    ...state.problems.filter((one) => !isLeftOut(one)).map(fromStatus),
-  ].sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity))
+    found.some((one) => one.code === (REPEATS[reason] ?? reason) && (member ?? one.member) === one.member) ||
+    (reason === 'local_commits' && hasFoundLocalCommits) ||
+    (reason === 'bad_verdict' && outage !== null)
+  const isOfSilentMember = ({ member }: Problem): boolean =>
+    state.members.some(({ name, answers }) => name === member && !answers)
+  const added = state.problems.filter((one) => !isRepeated(one) && (outage !== null || !isOfSilentMember(one)))
+  return [...(outage ? [outage] : []), ...found, ...added.map(fromStatus)]
 }
 
 /**

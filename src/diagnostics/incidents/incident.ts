@@ -46,7 +46,7 @@ export interface Incident {
    * to the DCS.
    */
   readonly askedBy: string | null
-  /** The former leader's journal cannot be read, so what happened to it is a guess. */
+  /** The journal of the former leader, or else of the subject, cannot be read. What happened to that member is then a guess. */
   readonly isJournalMissing: boolean
   /** The first event is from a member that had not reached the DCS for a while, so the incident began at some time before it. */
   readonly isSeenLate?: true

@@ -61,10 +61,17 @@ function lastLeaderAfter(events: readonly JournalEvent[], start: JournalEvent): 
 
 /** Reports a power cut of all members as one incident, which includes the failover that may have ended it. */
 export function withOutages(incidents: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
-  let all = incidents
-  for (const firstStart of events.filter((event) => isStep(event, 'did', 'start agent'))) {
+  const agentStarts = events.filter((event) => isStep(event, 'did', 'start agent'))
+  return agentStarts.reduce((all, start) => withOutageEndedBy(start, all, events), incidents)
+}
+
+function withOutageEndedBy(
+  firstStart: JournalEvent,
+  all: readonly Incident[],
+  events: readonly JournalEvent[],
+): readonly Incident[] {
     const starts = startsAfterSilence(events, firstStart)
-    if (starts.length === 0) continue
+    if (starts.length === 0) return all
     // The outage is dated from the last cycle that any member had journalled. It ends when a member leads again.
     const from = Math.max(...starts.map(({ previous }) => previous?.until ?? 0))
     const leaderBack = events.find(
@@ -101,9 +108,7 @@ export function withOutages(incidents: readonly Incident[], events: readonly Jou
         backAt: leaderBack?.at ?? null,
       },
     }
-    all = [...all.filter((one) => !absorbed.includes(one)), incident]
-  }
-  return all
+  return [...all.filter((one) => !absorbed.includes(one)), incident]
 }
 
 /** Whether the event shows that a member whose journal cannot be read has taken over. */
