@@ -110,5 +110,3 @@ export function silenceReport({ observedMs, longest }: SilenceSummary): SilenceR
     smallest_safe_timeout: timeoutMs && timeoutMs / 1000,
   }
 }
-
-export const parseSilenceReport = s.reader(SilenceReport)

@@ -88,38 +88,37 @@ function incidentOf(
   events: readonly JournalEvent[],
   expected: ReadonlySet<JournalEvent>,
 ): Incident {
-    const first = anchors[0] as JournalEvent
-    // If a new agent finds its server stopped, the server went down with the previous agent or was not meant to run.
-    const isAgentStartOrStop =
-      isStep(first, 'did', 'start agent') || isStep(first, 'did', 'stop PostgreSQL for shutdown')
-    const isNoCrash = (one: JournalEvent): boolean =>
-      expected.has(one) ||
-      (isAgentStartOrStop && isStep(one, 'saw', 'PostgreSQL is not running') && one.detail.holdsLock !== true)
-    const significant = anchors.filter((one) => !isNoCrash(one))
-    const anchor = significant.reduce((one, other) => (precedenceOf(other) > precedenceOf(one) ? other : one))
-    const kind = minorKind(anchor) ?? 'restart'
-    const last = anchors.at(-1) ?? anchor
-    // A primary that was demoted because it lost the DCS may still have its leader key when the DCS is back. Its new promotion then belongs to the
-    // same incident.
-    const nextPromotion =
-      kind === 'demotion'
-        ? events.find((one) => one.at > last.at && one.member === subject && isPromotion(one))
-        : undefined
-    const limit = Math.max(last.at + SAME_INCIDENT_MS, nextPromotion?.at ?? 0)
-    // The events of other members belong to the incident only if the leader was lost, which concerns them all.
-    const near = events.filter(
-      ({ at, member }) => at >= first.at - 1000 && at <= limit && (kind === 'leaderless' || member === subject),
-    )
-    const until = near.findLast(isNotable)?.at ?? first.at
-    return {
-      ...incidentAt(kind, anchor),
-      from: first.at,
-      until,
-      subject,
-      askedBy: kind === 'restart' ? restartAsker(events, anchor) : null,
-      isJournalMissing: !events.some(({ member }) => member === subject),
-      events: near.filter(({ at }) => at <= until),
-    }
+  const first = anchors[0] as JournalEvent
+  // If a new agent finds its server stopped, the server went down with the previous agent or was not meant to run.
+  const isAgentStartOrStop = isStep(first, 'did', 'start agent') || isStep(first, 'did', 'stop PostgreSQL for shutdown')
+  const isNoCrash = (one: JournalEvent): boolean =>
+    expected.has(one) ||
+    (isAgentStartOrStop && isStep(one, 'saw', 'PostgreSQL is not running') && one.detail.holdsLock !== true)
+  const significant = anchors.filter((one) => !isNoCrash(one))
+  const anchor = significant.reduce((one, other) => (precedenceOf(other) > precedenceOf(one) ? other : one))
+  const kind = minorKind(anchor) ?? 'restart'
+  const last = anchors.at(-1) ?? anchor
+  // A primary that was demoted because it lost the DCS may still have its leader key when the DCS is back. Its new promotion then belongs to the
+  // same incident.
+  const nextPromotion =
+    kind === 'demotion'
+      ? events.find((one) => one.at > last.at && one.member === subject && isPromotion(one))
+      : undefined
+  const limit = Math.max(last.at + SAME_INCIDENT_MS, nextPromotion?.at ?? 0)
+  // The events of other members belong to the incident only if the leader was lost, which concerns them all.
+  const near = events.filter(
+    ({ at, member }) => at >= first.at - 1000 && at <= limit && (kind === 'leaderless' || member === subject),
+  )
+  const until = near.findLast(isNotable)?.at ?? first.at
+  return {
+    ...incidentAt(kind, anchor),
+    from: first.at,
+    until,
+    subject,
+    askedBy: kind === 'restart' ? restartAsker(events, anchor) : null,
+    isJournalMissing: !events.some(({ member }) => member === subject),
+    events: near.filter(({ at }) => at <= until),
+  }
 }
 
 /** The dashboard can restart a member through any other member, and then that other member's journal names the client. */

@@ -70,44 +70,44 @@ function withOutageEndedBy(
   all: readonly Incident[],
   events: readonly JournalEvent[],
 ): readonly Incident[] {
-    const starts = startsAfterSilence(events, firstStart)
-    if (starts.length === 0) return all
-    // The outage is dated from the last cycle that any member had journalled. It ends when a member leads again.
-    const from = Math.max(...starts.map(({ previous }) => previous?.until ?? 0))
-    const leaderBack = events.find(
-      (one) => one.at >= firstStart.at && (isPromotion(one) || isLeading(one) || isLedByOther(one, starts)),
-    )
-    const backAt = leaderBack?.at ?? Number.POSITIVE_INFINITY
-    const leaderChange = all.find(({ leaders, anchor }) => leaders && anchor.at >= firstStart.at && anchor.at <= backAt)
-    // The outage absorbs the change of leader, and the starts, crashes and DCS failures until the primary was back. A later start of an agent belongs
-    // to it only if that agent was down during the outage.
-    const absorbed = all.filter(
-      (one) =>
-        one === leaderChange ||
-        ((RESTART_INCIDENT_KINDS.includes(one.kind) || isStoreSilent(one.anchor)) &&
-          one.from >= firstStart.at &&
-          one.from <= backAt) ||
-        (one.kind === 'start' && starts.includes(one.anchor) && one.from <= backAt + LATE_REPLICA_MS),
-    )
-    const meanwhile = events.filter(({ at }) => at >= firstStart.at && at <= backAt)
-    const merged = [...new Set([...meanwhile, ...absorbed.flatMap((part) => part.events)])]
-      .filter(({ at }) => at >= firstStart.at)
-      .sort((one, other) => one.at - other.at)
-    const leader = leaderAmong(starts, lastLeaderAfter(events, firstStart)) ?? firstStart
-    // If the outage ended with a change of leader, the incident takes over the fields of that change, including its kind.
-    const incident: Incident = {
-      ...incidentAt('outage', leader),
-      ...leaderChange,
-      from,
-      until: merged.findLast((one) => isNotable(one) && !isStoreSilent(one))?.at ?? firstStart.at,
-      events: merged,
-      outage: {
-        members: starts.map(({ member }) => member).sort(),
-        gaps: starts.map(({ member, previous, at }) => ({ member, from: previous?.until ?? from, until: at })),
-        startedAt: firstStart.at,
-        backAt: leaderBack?.at ?? null,
-      },
-    }
+  const starts = startsAfterSilence(events, firstStart)
+  if (starts.length === 0) return all
+  // The outage is dated from the last cycle that any member had journalled. It ends when a member leads again.
+  const from = Math.max(...starts.map(({ previous }) => previous?.until ?? 0))
+  const leaderBack = events.find(
+    (one) => one.at >= firstStart.at && (isPromotion(one) || isLeading(one) || isLedByOther(one, starts)),
+  )
+  const backAt = leaderBack?.at ?? Number.POSITIVE_INFINITY
+  const leaderChange = all.find(({ leaders, anchor }) => leaders && anchor.at >= firstStart.at && anchor.at <= backAt)
+  // The outage absorbs the change of leader, and the starts, crashes and DCS failures until the primary was back. A later start of an agent belongs
+  // to it only if that agent was down during the outage.
+  const absorbed = all.filter(
+    (one) =>
+      one === leaderChange ||
+      ((RESTART_INCIDENT_KINDS.includes(one.kind) || isStoreSilent(one.anchor)) &&
+        one.from >= firstStart.at &&
+        one.from <= backAt) ||
+      (one.kind === 'start' && starts.includes(one.anchor) && one.from <= backAt + LATE_REPLICA_MS),
+  )
+  const meanwhile = events.filter(({ at }) => at >= firstStart.at && at <= backAt)
+  const merged = [...new Set([...meanwhile, ...absorbed.flatMap((part) => part.events)])]
+    .filter(({ at }) => at >= firstStart.at)
+    .sort((one, other) => one.at - other.at)
+  const leader = leaderAmong(starts, lastLeaderAfter(events, firstStart)) ?? firstStart
+  // If the outage ended with a change of leader, the incident takes over the fields of that change, including its kind.
+  const incident: Incident = {
+    ...incidentAt('outage', leader),
+    ...leaderChange,
+    from,
+    until: merged.findLast((one) => isNotable(one) && !isStoreSilent(one))?.at ?? firstStart.at,
+    events: merged,
+    outage: {
+      members: starts.map(({ member }) => member).sort(),
+      gaps: starts.map(({ member, previous, at }) => ({ member, from: previous?.until ?? from, until: at })),
+      startedAt: firstStart.at,
+      backAt: leaderBack?.at ?? null,
+    },
+  }
   return [...all.filter((one) => !absorbed.includes(one)), incident]
 }
 
