@@ -9,7 +9,7 @@
 
 import type { RestServer } from '../api/server/rest-server.ts'
 import type { BackupScheduler } from '../backup/keeper.ts'
-import { type TaskName } from '../cluster/background-tasks.ts'
+import type { TaskName } from '../cluster/background-tasks.ts'
 import { roleClass } from '../cluster/instance.ts'
 import { isNostream, publishedTags } from '../cluster/keys/tags.ts'
 import type { ClusterView } from '../cluster/keys/view.ts'
@@ -375,6 +375,10 @@ export class Agent {
       certificates: this.#certificates,
       warming: this.#warming,
       coordinator: this.#formation.api,
+      relatedMembers: async (budget) => [
+        ...(await this.#formation.members(budget)),
+        ...Object.values(this.#upgrade.routed?.members ?? {}),
+      ],
       receivePeerLease: (request) => this.#fastFailover.receive(request),
       followUpgrade: (budget) => this.#upgrade.applyRecord(budget.signal),
       obstaclesToRejoin: (copy, limit) => this.#inPlace.obstaclesToRejoin(copy, limit),

@@ -30,6 +30,7 @@ async function hanging(scene: (s: Scene) => void) {
     configuredTags: () => ({}),
     cloneProgress: () => null,
     coordinator: null,
+    relatedMembers: async () => [],
     routing: {
       pollRouting: () => Promise.reject(new Error('not asked')),
       currentRouting: () => Promise.reject(new Error('not asked')),

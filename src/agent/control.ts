@@ -46,7 +46,7 @@ export interface ControlParts {
   readonly certificates?: AgentControl['certificates']
   readonly warming?: AgentControl['warming']
   readonly coordinator: CoordinatorApi | null
-  readonly relatedMembers?: NonNullable<AgentControl['relatedMembers']>
+  readonly relatedMembers: NonNullable<AgentControl['relatedMembers']>
   readonly obstaclesToRejoin: NonNullable<AgentControl['obstaclesToRejoin']>
   readonly followUpgrade: NonNullable<AgentControl['followUpgrade']>
   readonly receivePeerLease: NonNullable<AgentControl['receivePeerLease']>
@@ -85,7 +85,7 @@ export function createControl(parts: ControlParts): AgentControl {
     receivePeerLease: parts.receivePeerLease,
     journal: parts.journal,
     knownMembers: () => knownMembers(ha),
-    ...(parts.relatedMembers && { relatedMembers: parts.relatedMembers }),
+    relatedMembers: parts.relatedMembers,
     noteRequest: (request) => journalSeen(ha, 'REST request', request),
     // A primary that suspects its own stall asks this member to probe it.
     probe: new Witness(ha).answer,
