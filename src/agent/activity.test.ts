@@ -18,7 +18,7 @@ function world() {
     reads: 0,
     lookups: 0,
     refuses: (_path: string): string | null => null,
-    placeOf: async (_path: string): Promise<DeviceLocation> => DISK,
+    locationOf: async (_path: string): Promise<DeviceLocation> => DISK,
   }
   const read = (path: string): string => {
     kernel.reads += 1
@@ -41,11 +41,11 @@ function world() {
     clock,
     read,
     dataDir: () => '/data',
-    postmaster: () => null,
+    postmasterPid: () => null,
     sessions: async () => ({ connections: 0, connectionsMax: 9, active: 0, sessions: [], background }),
-    placeOf: (path) => {
+    locationOf: (path) => {
       kernel.lookups += 1
-      return kernel.placeOf(path)
+      return kernel.locationOf(path)
     },
   })
   const ask = async (): Promise<Activity> => {
@@ -116,10 +116,10 @@ test('an unreadable file in /proc is reported with its error, unless it belongs 
 test('the report says why a directory has no block device, and the device of Btrfs is found by the source of its mount', async () => {
   const { ask, kernel } = world()
   const shown = async (): Promise<unknown> => (await ask()).devices.map(({ name, reason }) => name ?? reason)
-  kernel.placeOf = async (path) =>
+  kernel.locationOf = async (path) =>
     path === '/data' ? { ...DISK, number: '0:40' } : { number: '0:41', fileSystem: 'nfs4', source: null }
   assert.deepEqual(await shown(), ['nvme0n1p1', 'its file system (nfs4) has no block device'])
-  kernel.placeOf = (path) => Promise.reject(new Error(`ENOENT: ${path}`))
+  kernel.locationOf = (path) => Promise.reject(new Error(`ENOENT: ${path}`))
   assert.deepEqual(await shown(), ['ENOENT: /data', 'ENOENT: /data/pg_wal'])
 })
 
@@ -128,7 +128,7 @@ test('if looking up the device of a directory hangs, requests are still answered
     const { ask, kernel } = world()
     if (wasKnown) await ask()
     kernel.lookups = 0
-    kernel.placeOf = () => new Promise(() => {})
+    kernel.locationOf = () => new Promise(() => {})
     await ask()
     const { rates, reason } = (await ask()).devices[0] ?? {}
     assert.deepEqual([rates, reason], wasKnown ? [RATES, null] : [null, 'its file system does not answer'])

@@ -1,7 +1,7 @@
 import { errorText } from '../cluster/text/error-text.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Activity, ServerProcesses, SessionList } from '../ports/activity.ts'
-import { aborted, type Clock, withBudget } from '../ports/clock.ts'
+import { type Clock, inTime } from '../ports/clock.ts'
 import { children } from '../postgres/processes/process-table.ts'
 import { BackendMeter } from './backend-use.ts'
 import { type DeviceLocation, DeviceMeter } from './devices.ts'
@@ -19,11 +19,11 @@ const NEVER = new AbortController().signal
 interface Parts {
   readonly clock: Clock
   readonly dataDir: () => string
-  /** The postmaster's PID, or `null` if PostgreSQL does not run. */
-  readonly postmaster: () => number | null
+  /** It is `null` if PostgreSQL does not run. */
+  readonly postmasterPid: () => number | null
   readonly sessions: (signal: AbortSignal) => Promise<SessionList | null>
   readonly read?: StrictRead
-  readonly placeOf?: (path: string) => Promise<DeviceLocation>
+  readonly locationOf?: (path: string) => Promise<DeviceLocation>
 }
 
 /** Answers `GET /activity` with the load of the host, its disks and PostgreSQL's sessions. It has no timer: only a request makes it sample. */
@@ -40,7 +40,7 @@ export class ActivityWatch {
     this.#parts = parts
     const { read = readStrictly } = parts
     this.#backends = new BackendMeter(read)
-    this.#devices = new DeviceMeter(read, parts.placeOf)
+    this.#devices = new DeviceMeter(read, parts.locationOf)
     this.#host = new HostMeter((path) => {
       try {
         return read(path)
@@ -65,12 +65,7 @@ export class ActivityWatch {
 
   async #collect(): Promise<Activity> {
     const { clock, sessions, dataDir } = this.#parts
-    const [list] = await Promise.all([
-      sessions(NEVER),
-      withBudget(clock, LOCATE_LIMIT_MS, NEVER, ({ signal }) =>
-        Promise.race([this.#devices.locate(dataDir()), aborted(signal)]),
-      ),
-    ])
+    const [list] = await Promise.all([sessions(NEVER), inTime(clock, LOCATE_LIMIT_MS, this.#devices.locate(dataDir()))])
     // The last sample is too old to compute rates from, so a first one is taken now.
     if (this.#ageMs > MAX_SAMPLE_AGE_MS) {
       this.#sample(list)
@@ -85,9 +80,8 @@ export class ActivityWatch {
     const now = this.#parts.clock.now()
     this.#hostFailures = []
     const pids = list ? [...list.sessions, ...list.background].map(({ pid }) => pid) : []
-    // `of` returns the resource use of one process, and `unreadable` says what could not be read.
-    const { of, unreadable } = this.#backends.sample(pids, now)
-    const withResourceUse = <T extends { readonly pid: number }>(one: T): T => ({ ...one, ...of(one.pid) })
+    const { useOf, unreadable } = this.#backends.sample(pids, now)
+    const withResourceUse = <T extends { readonly pid: number }>(one: T): T => ({ ...one, ...useOf(one.pid) })
     return {
       host: this.#host.sample(now),
       devices: this.#devices.sample(now),
@@ -102,7 +96,7 @@ export class ActivityWatch {
 
   /** Counts the postmaster's children in `/proc`. This stands in for the list of sessions when PostgreSQL does not answer. */
   #processes(): ServerProcesses | null {
-    const postmaster = this.#parts.postmaster()
+    const postmaster = this.#parts.postmasterPid()
     if (postmaster === null) return null
     const all = children(postmaster)
     return { all: all.length, inDiskWait: all.filter(({ state }) => state === 'D').length }

@@ -10,16 +10,11 @@
 import type { RestServer } from '../api/server/rest-server.ts'
 import type { BackupScheduler } from '../backup/keeper.ts'
 import type { TaskName } from '../cluster/background-tasks.ts'
-import { roleClass } from '../cluster/instance.ts'
 import { isNostream, publishedTags } from '../cluster/keys/tags.ts'
 import type { ClusterView } from '../cluster/keys/view.ts'
-import { closesSite } from '../cluster/reports/member-problem.ts'
-import { standbyStall } from '../cluster/reports/progress.ts'
 import { isStandbySite } from '../cluster/site-promotion.ts'
-import type { JsonObject } from '../cluster/text/json.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { VERSION } from '../cluster/version.ts'
-import { saveCache } from '../config/cache.ts'
 import { WalHistory } from '../diagnostics/status/views/wal-history.ts'
 import { createHa } from '../ha/create.ts'
 import { shutdown, successorsMayAsk } from '../ha/demotion/shutdown.ts'
@@ -28,29 +23,32 @@ import { FastFailover } from '../ha/fast-failover/fast-failover.ts'
 import { isLeader } from '../ha/lease/lease.ts'
 import { Loop } from '../ha/loop.ts'
 import { unlessDiskHangs } from '../ha/progress/disk-wait.ts'
-import { isDiskStalled, progressVerdict } from '../ha/progress/watch.ts'
+import { isDiskStalled } from '../ha/progress/watch.ts'
 import type { Ha, Identity } from '../ha/world.ts'
 import { pollUntil, withBudget } from '../ports/clock.ts'
 import type { AgentControl } from '../ports/control.ts'
+import type { Insight } from '../ports/insight.ts'
 import { type Job, type RunTask, Scheduler } from '../ports/scheduler.ts'
 import type { AgentHooks } from '../postgres/context.ts'
 import { lockDataDirectory } from '../postgres/data-lock.ts'
 import type { WalSample } from '../postgres/wal-space/keeper.ts'
 import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
-import { createControl, knownMembers } from './control.ts'
-import { connUrl, serverAddress } from './identity.ts'
+import { publishedUrls, serverAddress } from './addresses.ts'
+import { ConfigApplier } from './config-applier.ts'
+import { haControl } from './control.ts'
+import { latestView } from './ha-facts.ts'
 import { createInsight } from './insight.ts'
 import { withLastLeaderNotes } from './last-leader-notes.ts'
 import { withOwnRehearsal } from './member-peers.ts'
 import { awaitOwnName, memberKeyExpiryMs } from './name-check.ts'
-import { SharedStatusQuery } from './observer.ts'
 import type { AgentParts } from './parts.ts'
+import { routingFacts } from './routing/facts.ts'
 import { networkTools } from './routing/network-tools.ts'
-import { isGoodForReaders, isNearPrimary } from './routing/readers.ts'
 import { Routing, type RoutingFacts } from './routing/routing.ts'
 import { VirtualAddress } from './routing/virtual-address.ts'
 import { type OwnPlace, ScopeCheck } from './scope-check.ts'
+import { SharedStatusQuery } from './status-query.ts'
 import { StoreProbe } from './store-probe.ts'
 import { StoreServers } from './store-servers.ts'
 import { BackendCrashes } from './tasks/backend-crashes.ts'
@@ -61,11 +59,14 @@ import { CommitWaits } from './tasks/commit-waits.ts'
 import { DefaultReplication } from './tasks/default-replication.ts'
 import { Disks } from './tasks/disks.ts'
 import { peerLeasePorts } from './tasks/fast-failover.ts'
+import { FileCheck } from './tasks/file-check.ts'
 import { type Formation, formationOf } from './tasks/formation.ts'
 import { FormerPrimaries, primarySearch } from './tasks/former-primaries.ts'
 import { lookupRepair } from './tasks/lookup-repair.ts'
 import { LostMembers } from './tasks/lost-members.ts'
 import { OtherSite } from './tasks/other-site.ts'
+import { PeerPorts } from './tasks/peer-ports.ts'
+import { Rehearsal } from './tasks/rehearsal.ts'
 import { TornRecords } from './tasks/torn-record.ts'
 import { walWatch } from './tasks/wal-watch.ts'
 import { Warming, warmingFacts } from './tasks/warming.ts'
@@ -87,8 +88,8 @@ export class Agent {
   readonly #fastFailover: FastFailover
   readonly #loop = new Loop()
   readonly #routing: Routing
-  /** This member's work for Citus. It does nothing without a `citus` section. */
   readonly #formation: Formation
+  readonly #applier: ConfigApplier
   readonly #disks: Disks
   readonly #lostMembers = new LostMembers()
   readonly #defaultReplication = new DefaultReplication({
@@ -100,39 +101,39 @@ export class Agent {
   readonly #backendCrashes = new BackendCrashes()
   readonly #tornRecords = new TornRecords()
   readonly #formerPrimaries = new FormerPrimaries()
-  readonly #history = new WalHistory()
+  readonly #walHistory = new WalHistory()
   readonly #backups: BackupScheduler
   readonly #certificates: CertificateKeeper
+  readonly #rehearsal: Rehearsal
+  readonly #peerPorts: PeerPorts
+  readonly #fileCheck: FileCheck
   readonly #checkups: Checkups
   readonly #warming: Warming
   readonly #otherSite: OtherSite
   readonly #scopeCheck: ScopeCheck
-  /** This cluster's part in an upgrade by logical replication. `#inPlace` is for an upgrade with pg_upgrade. */
-  readonly #upgrade: UpgradeKeeper
-  readonly #inPlace: InPlaceUpgrade
+  readonly #logicalUpgrade: UpgradeKeeper
+  readonly #inPlaceUpgrade: InPlaceUpgrade
   readonly #tasks: Scheduler
   readonly #stopping = new AbortController()
   #api: RestServer | null = null
   #reloadAsked = false
-  /** The lease guard may have killed PostgreSQL since the last check. It starts as true, because that can happen while no agent runs. */
-  #guardEnded = true
-  /** The agent has completed at least one cycle and kept running, so a later failure is not a failure to start. */
-  #hasRun = false
-  /** The dynamic configuration that was applied last. `#cachedDynamic` is the one that was last saved in the data directory. */
-  #dynamicInForce: JsonObject
-  #cachedDynamic: JsonObject | null = null
-  /** The kind of role for which the configuration was last applied. Some settings depend on the role, so a change applies it again. */
-  #roleClass: ReturnType<typeof roleClass> = null
+  /** It starts as true, because the guard can kill PostgreSQL while no agent runs. */
+  #mayGuardHaveKilled = true
+  #hasCompletedCycle = false
 
   constructor(parts: AgentParts) {
     this.#parts = parts
     const { settings, clock, random, store, server, peers, fence, log, journal, problems } = parts
     const { config } = settings
-    this.#dynamicInForce = config.dynamic
+    const { signal } = this.#stopping
     const virtualAddress =
       config.virtualIp && new VirtualAddress(config.virtualIp, networkTools(random), { clock, log: log.log('network') })
-    const facts = (): RoutingFacts => this.#routingFacts()
-    // `store.owner` is the holder of the lock as last read. While the lock is free, no other member counts as leading.
+    const facts = (): RoutingFacts =>
+      routingFacts(this.#ha, settings.config, serverAddress(parts), {
+        logical: this.#logicalUpgrade.routed,
+        inPlaceEpoch: this.#inPlaceUpgrade.epoch,
+      })
+    // While the lock is free, no other member counts as leading.
     const isLedByAnother = (): boolean =>
       !isLeader(this.#ha) && (this.#ha.memory.store.owner ?? config.name) !== config.name
     this.#routing = new Routing({
@@ -155,15 +156,14 @@ export class Agent {
       log: log.log('citus'),
       ha: () => this.#ha,
     })
-    // The ports of the HA cycle. `withOwnRehearsal` makes this member's own rehearsal without a REST call, and `withLastLeaderNotes` journals who led
-    // while this agent was away.
-    const world = {
+    this.#applier = new ConfigApplier({ ...parts, api: () => this.#api, formation: this.#formation, signal })
+    const haPorts = {
       name: config.name,
       clock,
       random,
       dcs: store,
       ...server.ports,
-      peers: withOwnRehearsal(peers, config.name, () => this.#checkups.rehearsal),
+      peers: withOwnRehearsal(peers, config.name, () => this.#rehearsal),
       fence,
       routers: this.#routing,
       coordinator: this.#formation.coordinator,
@@ -174,9 +174,8 @@ export class Agent {
       minimumTiming: settings.minimumTiming,
     }
     journal.cycles.record({ kind: 'did', what: 'start agent', detail: { version: VERSION } })
-    const ha = createHa(world, config.dynamic, config.timing, this.#loop.wake)
-    // Without a current view of the DCS, the last one that had a leader (`lastLeaderView`) names the members.
-    const members = () => (ha.memory.store.view ?? ha.memory.store.lastLeaderView)?.members ?? []
+    const ha = createHa(haPorts, config.dynamic, config.timing, this.#loop.wake)
+    const members = () => latestView(ha)?.members ?? []
     this.#storeServers = new StoreServers({ clock, voters: store.voters, members })
     this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts, virtualAddress))
     this.#ha = this.#fastFailover.ha
@@ -196,16 +195,17 @@ export class Agent {
       problems,
       log: log.log('agent'),
     })
+    const checked = { ha: this.#ha, config: () => settings.config, server, signal }
+    this.#rehearsal = new Rehearsal({ ...checked, sql: server.ports.sql, roundTripMs: peers.roundTripMs })
+    this.#peerPorts = new PeerPorts({ ha: this.#ha, ask: peers.ask, signal })
+    this.#fileCheck = new FileCheck(checked)
     this.#checkups = new Checkups({
-      lockRefusal: parts.lockRefusal,
-      ha: this.#ha,
-      ask: peers.ask,
-      roundTripMs: () => peers.roundTripMs(),
-      config: () => settings.config,
-      server,
+      ...checked,
+      files: this.#fileCheck,
+      rehearsal: this.#rehearsal,
+      whyCodeIsPageable: parts.whyCodeIsPageable,
       wake: this.#loop.wake,
       runTask,
-      signal: this.#stopping.signal,
     })
     this.#warming = new Warming({
       facts: () => warmingFacts(this.#ha, settings.config),
@@ -213,7 +213,7 @@ export class Agent {
       log: log.log('agent'),
       ask: peers.ask,
       clock,
-      signal: this.#stopping.signal,
+      signal,
     })
     this.#otherSite = new OtherSite(this.#ha, server.otherSite)
     // A reload does not move the agent to another cluster, so the scope is that of its start.
@@ -224,32 +224,31 @@ export class Agent {
       apiUrl: this.#identity().apiUrl,
     })
     this.#scopeCheck = new ScopeCheck({ place, ask: peers.ask, clock, log: log.log('agent') })
-    this.#inPlace = new InPlaceUpgrade({
+    this.#inPlaceUpgrade = new InPlaceUpgrade({
       ha: this.#ha,
       settings,
       server: ownServer({ ha: this.#ha, server }),
       login: () => ownLogin(server),
       connector: server.ports.sql.connector,
       log: log.log('upgrade'),
-      signal: this.#stopping.signal,
+      signal,
     })
-    this.#upgrade = upgradeKeeper({
+    this.#logicalUpgrade = upgradeKeeper({
       ha: this.#ha,
       config: () => settings.config,
       server,
       routers: this.#routing,
-      userAgent: `Matriarch/${VERSION}`,
       log: log.log('upgrade'),
       onChange: this.#routing.onClusterChange,
     })
-    this.#tasks = new Scheduler(this.#jobs(), { clock, log: log.log('agent'), problems, signal: this.#stopping.signal })
+    this.#tasks = new Scheduler(this.#jobs(), { clock, log: log.log('agent'), problems, signal })
   }
 
   readonly serverHooks: AgentHooks = {
     serverChanged: () => this.#routing.onServerChange(),
     promotionCheck: {
-      applies: () => this.#upgrade.hasOtherSide,
-      passes: (signal) => this.#upgrade.allowsPromotion(signal),
+      applies: () => this.#logicalUpgrade.hasOtherSide,
+      passes: (signal) => this.#logicalUpgrade.allowsPromotion(signal),
     },
     prepareReplicaMethods: () => this.#tasks.run('backupStorage'),
     lastView: () => this.#ha.memory.store.view,
@@ -258,18 +257,15 @@ export class Agent {
   /** SIGHUP and POST /reload call this. */
   readonly requestReload = (): void => {
     this.#reloadAsked = true
-    this.#parts.service.reloadAsked()
+    this.#parts.systemd.reloadAsked()
     this.#loop.wake()
   }
 
   /** Called when the lease guard has died or has killed PostgreSQL. */
   readonly guardEnded = (): void => {
-    this.#guardEnded = true
+    this.#mayGuardHaveKilled = true
     this.#loop.wake()
   }
-
-  /** Starts the next cycle at once. */
-  readonly wake = (): void => this.#loop.wake()
 
   /** SIGURG calls this when a package upgrade is about to kill this agent. */
   readonly expectReplacement = (): void => this.#fastFailover.expectReplacement()
@@ -279,9 +275,9 @@ export class Agent {
 
   /** @returns the exit code */
   async run(): Promise<number> {
-    const { settings, clock, log, service, server } = this.#parts
+    const { settings, clock, log, systemd, server } = this.#parts
     const { signal } = this.#stopping
-    void service.reportReadyAfterGrace()
+    void systemd.reportReadyAfterGrace()
     if (!(await lockDataDirectory(settings.config.postgresql.dataDir, clock, log.log('agent'), signal))) return 0
     const started = await withWaitingRestServer(this.#parts, this.#parts.store.start(signal))
     if (started.kind === 'stopped') return 0
@@ -289,12 +285,11 @@ export class Agent {
       log.log('agent').critical(started.text)
       return 1
     }
-    // `undo` takes back what the start of the DCS adapter has itself changed in the DCS.
     const undoStartAndFail = async (): Promise<1> => {
       await this.#logIfFails(started.undo?.())
       return 1
     }
-    const { name, scope } = settings.config
+    const { name } = settings.config
     const nameCheck = await awaitOwnName({
       name,
       own: this.#ha.identity(),
@@ -322,71 +317,10 @@ export class Agent {
     if (signal.aborted) return 0
     if (wrongScope !== null) return refuse(wrongScope)
     await this.#fastFailover.start()
-    await this.#inPlace.start(view)
-    if (stored) await this.#logIfFails(this.#useDynamic(stored))
+    await this.#inPlaceUpgrade.start(view)
+    if (stored) await this.#logIfFails(this.#applier.useDynamic(stored))
     await this.#certificates.load(() => server.adopt(signal))
-    const postmaster = (): number | null => server.ports.postgres.current()?.pid ?? null
-    // `control` is all that the REST server may ask of the agent. Its part `insight` has the facts for `status`, `doctor` and the dashboard.
-    const control = createControl({
-      ha: this.#ha,
-      loop: this.#loop,
-      observer: new SharedStatusQuery(server.ports.sql, clock),
-      scope,
-      version: VERSION,
-      configuredTags: () => publishedTags(settings.config.tags),
-      isClosed: () => this.#isClosedByUpgrade(),
-      cloneProgress: () => server.ports.copies.progress,
-      divergedWal: () => server.ports.recovery.divergedWal.saved.reports,
-      logQueue: () => ({ size: log.queueSize(), lost: log.recordsLost() }),
-      cycles: this.#parts.journal.cycles.totals,
-      routing: this.#routing,
-      insight: {
-        ...createInsight(this.#ha, {
-          dataDir: () => settings.config.postgresql.dataDir,
-          disks: this.#disks,
-          lost: this.#lostMembers,
-          raftGroup: () => this.#parts.store.raftGroup?.() ?? null,
-          history: this.#history,
-          work: () =>
-            [server.ports.copies.running, this.#backups.running, this.#inPlace.running].filter((one) => one !== null),
-          probe: new StoreProbe({ clock, log: log.log('api'), open: this.#parts.openQuietClient, signal }),
-          postmaster,
-          activity: new ActivityWatch({
-            clock,
-            dataDir: () => settings.config.postgresql.dataDir,
-            postmaster,
-            sessions: (signal) => server.ports.sql.sessions(signal),
-          }),
-          ask: this.#parts.peers.ask,
-        }),
-        storeServers: () => this.#storeServers.ask(),
-        checkup: () => this.#checkups.checkup(),
-        unreachedPorts: () => this.#checkups.peerPorts.unreached(),
-        rehearsal: this.#checkups.rehearsal,
-        routers: () => this.#routing.present,
-        otherSite: this.#otherSite.report,
-        roundTripMs: () => this.#parts.peers.roundTripMs(),
-        roundTrips: () => this.#parts.peers.roundTrips.byMember,
-        isAgentStopping: () => signal.aborted,
-        isCheckupPending: () => this.#checkups.isPending,
-        strayPrimaries: (budget) => this.#formerPrimaries.find(primarySearch(this.#ha, this.#parts.peers.ask), budget),
-      },
-      backups: this.#backups,
-      certificates: this.#certificates,
-      warming: this.#warming,
-      coordinator: this.#formation.api,
-      relatedMembers: async (budget) => [
-        ...(await this.#formation.members(budget)),
-        ...Object.values(this.#upgrade.routed?.members ?? {}),
-      ],
-      receivePeerLease: (request) => this.#fastFailover.receive(request),
-      followUpgrade: (budget) => this.#upgrade.applyRecord(budget.signal),
-      obstaclesToRejoin: (copy, limit) => this.#inPlace.obstaclesToRejoin(copy, limit),
-      journal: (sinceMs) => this.#parts.journal.cycles.records(sinceMs),
-      setSuperuserPassword: (limit) => server.ports.bootstrap.setSuperuserPassword(limit),
-      requestReload: this.requestReload,
-      terminate: this.terminate,
-    })
+    const control = this.#control()
     const api = this.#parts.serve(control)
     const listening = await api.start()
     if (listening.kind === 'failed') {
@@ -394,20 +328,91 @@ export class Agent {
       return undoStartAndFail()
     }
     this.#api = api
-    service.reportReady()
+    systemd.reportReady()
     const exit = await this.#loop.run(
       this.#ha,
       { beforeCycle: () => this.#beforeCycle(), afterCycle: () => this.#afterCycle() },
       signal,
     )
     // An agent that fails in its first cycle has failed to start.
-    if (exit !== 0 && !this.#hasRun) await undoStartAndFail()
+    if (exit !== 0 && !this.#hasCompletedCycle) await undoStartAndFail()
     return this.#finish(exit, control)
   }
 
+  /** All that the REST server may ask of the agent. The type requires each optional operation, so that none is forgotten. */
+  #control(): Required<Omit<AgentControl, 'coordinator'>> {
+    const { settings, clock, log, server, journal } = this.#parts
+    const coordinator = this.#formation.api
+    return {
+      ...haControl({
+        ha: this.#ha,
+        loop: this.#loop,
+        statusQuery: new SharedStatusQuery(server.ports.sql, clock),
+        scope: settings.config.scope,
+        configuredTags: () => publishedTags(settings.config.tags),
+        isClosedByUpgrade: () => this.#logicalUpgrade.routed?.isOpen === false,
+        cloneProgress: () => server.ports.copies.progress,
+        divergedWal: () => server.ports.recovery.divergedWal.saved.reports,
+        logQueue: () => ({ size: log.queueSize(), lost: log.recordsLost() }),
+        cycles: journal.cycles.totals,
+        backups: this.#backups,
+      }),
+      routing: this.#routing,
+      insight: this.#insight(),
+      backups: this.#backups,
+      certificates: this.#certificates,
+      warming: this.#warming,
+      ...(coordinator && { coordinator }),
+      relatedMembers: async (budget) => [
+        ...(await this.#formation.members(budget)),
+        ...Object.values(this.#logicalUpgrade.routed?.members ?? {}),
+      ],
+      receivePeerLease: (request) => this.#fastFailover.receive(request),
+      followUpgrade: (budget) => this.#logicalUpgrade.applyRecord(budget.signal),
+      obstaclesToRejoin: (copy, signal) => this.#inPlaceUpgrade.obstaclesToRejoin(copy, signal),
+      journal: (sinceMs) => journal.cycles.records(sinceMs),
+      setSuperuserPassword: (signal) => server.ports.bootstrap.setSuperuserPassword(signal),
+      reload: this.requestReload,
+    }
+  }
+
+  /** The facts for `status`, `doctor` and the dashboard. */
+  #insight(): Insight {
+    const { settings, clock, log, server, store, peers, openQuietClient } = this.#parts
+    const { postgres, sql, copies } = server.ports
+    const { signal } = this.#stopping
+    const dataDir = (): string => settings.config.postgresql.dataDir
+    const postmasterPid = (): number | null => postgres.current()?.pid ?? null
+    return {
+      ...createInsight(this.#ha, {
+        dataDir,
+        disks: this.#disks,
+        lostMembers: this.#lostMembers,
+        raftGroup: () => store.raftGroup?.() ?? null,
+        history: this.#walHistory,
+        work: () => [copies.running, this.#backups.running, this.#inPlaceUpgrade.running].filter((one) => one !== null),
+        dcsProbe: new StoreProbe({ clock, log: log.log('api'), open: openQuietClient, signal }),
+        postmasterPid,
+        activity: new ActivityWatch({ clock, dataDir, postmasterPid, sessions: (limit) => sql.sessions(limit) }),
+        ask: peers.ask,
+      }),
+      storeServers: () => this.#storeServers.ask(),
+      checkup: () => this.#checkups.checkup(),
+      unreachedPorts: () => this.#peerPorts.unreached(),
+      rehearsal: this.#rehearsal,
+      routers: () => this.#routing.present,
+      otherSite: this.#otherSite.report,
+      roundTripMs: peers.roundTripMs,
+      roundTrips: () => peers.roundTrips.byMember,
+      isAgentStopping: () => signal.aborted,
+      isCheckupPending: () => this.#checkups.isPending,
+      strayPrimaries: (budget) => this.#formerPrimaries.find(primarySearch(this.#ha, peers.ask), budget),
+    }
+  }
+
   async #finish(exit: number, control: AgentControl): Promise<number> {
-    const { service, store, server, journal } = this.#parts
-    service.reportStopping()
+    const { systemd, store, server, journal } = this.#parts
+    systemd.reportStopping()
     this.#backups.end()
     await this.#logIfFails(this.#fastFailover.end())
     // The REST server ends before PostgreSQL does, so that load balancers notice. Routers get their instructions from the REST server, so they are
@@ -419,7 +424,7 @@ export class Agent {
     await this.#logIfFails(statusServer?.startForStatusOnly())
     await this.#logIfFails(shutdown(this.#ha, new AbortController().signal))
     await this.#logIfFails(statusServer?.stop(0))
-    await this.#logIfFails(this.#parts.leaveGuard())
+    await this.#logIfFails(this.#parts.guard.cleanUpAtExit())
     await this.#logIfFails(journal.close())
     await this.#logIfFails(this.#formation.end())
     server.close()
@@ -452,9 +457,9 @@ export class Agent {
 
   async #beforeCycle(): Promise<void> {
     await this.#fastFailover.beforeCycle()
-    // Despite its name, this may run at any time between cycles. It begins an upgrade step that is due, before the cycle can begin other work.
-    await this.#inPlace.afterCycle()
-    if (this.#guardEnded) await this.#journalGuardKill()
+    // This comes before the cycle can begin other work.
+    await this.#inPlaceUpgrade.beginDueStep()
+    if (this.#mayGuardHaveKilled) await this.#journalGuardKill()
     if (this.#reloadAsked) await this.#unlessDiskStalled(() => this.#reload())
   }
 
@@ -467,37 +472,33 @@ export class Agent {
 
   async #reload(): Promise<void> {
     this.#reloadAsked = false
-    const { settings, service, log } = this.#parts
-    service.reportReloading()
+    const { settings, systemd, log } = this.#parts
+    systemd.reportReloading()
     try {
-      const changed = await settings.reloadLocal()
-      await this.#certificates.load(() => this.#applyConfiguration({ local: changed, sighup: true }))
-      this.#checkups.rehearsal.reloaded()
+      const hasFileChanged = await settings.reloadLocal()
+      await this.#certificates.load(() => this.#applier.apply({ hasFileChanged, isRequested: true }))
+      this.#rehearsal.reloaded()
     } catch (error) {
-      log
-        .log('agent')
-        .error(
-          `The reload of ${this.#parts.configPath ?? 'the configuration'} did not finish, so some changes may not be in force`,
-          error,
-        )
+      const file = settings.origin.path ?? 'the configuration'
+      log.log('agent').error(`The reload of ${file} did not finish, so some changes may not be in force`, error)
     }
-    service.reportReloaded()
+    systemd.reportReloaded()
   }
 
   /** Journals a kill by the lease guard. Before the first cycle, this also finds a kill that happened after the previous agent ended. */
   async #journalGuardKill(): Promise<void> {
-    const { unreportedGuardKill, journal, log } = this.#parts
-    this.#guardEnded = false
-    const strike = await unreportedGuardKill()
-    if (!strike) return
-    const { atMs, pid } = strike
+    const { guard, journal, log } = this.#parts
+    this.#mayGuardHaveKilled = false
+    const kill = await guard.takeUnreportedKill()
+    if (!kill) return
+    const { atMs, pid } = kill
     const at = new Date(atMs).toISOString()
     log.log('fence').warning(`The lease guard has killed PostgreSQL (pid ${pid}) at ${at}: the lease was not renewed`)
     journal.cycles.record({ kind: 'saw', what: 'lease guard struck', detail: { at: atMs, pid } })
   }
 
   #afterCycle(): Promise<void> {
-    this.#hasRun = true
+    this.#hasCompletedCycle = true
     return this.#tasks.afterCycle()
   }
 
@@ -539,17 +540,16 @@ export class Agent {
       },
       backups: this.#backups.job,
       certificates: this.#certificates.job,
-      rehearsal: { run: () => this.#checkups.rehearsal.runDue() },
-      peerPorts: { run: () => this.#checkups.peerPorts.check() },
-      checkup: this.#checkups.serverJob,
-      accessFiles: this.#checkups.accessFilesJob,
+      rehearsal: { run: () => this.#rehearsal.runDue() },
+      peerPorts: { run: () => this.#peerPorts.check() },
+      checkup: this.#checkups.job,
+      accessFiles: this.#fileCheck.job,
       warming: this.#warming.job,
-      // On the leader of a Citus coordinator, `notice` starts a reconciliation of `pg_dist_node` with the DCS.
-      citusNodes: { run: () => this.#formation.notice() },
+      citusNodes: { run: () => this.#formation.afterCycle() },
       logicalUpgrade: {
         run: () => {
-          this.#upgrade.afterCycle()
-          return { problem: this.#upgrade.problem }
+          this.#logicalUpgrade.afterCycle()
+          return { problem: this.#logicalUpgrade.problem }
         },
       },
       routers: { run: () => ({ problem: this.#routing.watchRouters() }) },
@@ -559,9 +559,7 @@ export class Agent {
       walHistory: { run: () => this.#recordWalHistory() },
       otherSite: this.#otherSite.job,
       roundTrips: this.#parts.peers.roundTrips.job(
-        () =>
-          (ha.memory.store.view ?? ha.memory.store.lastLeaderView)?.members.filter(({ name }) => name !== ha.name) ??
-          [],
+        () => latestView(ha)?.members.filter(({ name }) => name !== ha.name) ?? [],
       ),
       defaultReplication: { run: (signal) => this.#defaultReplication.run(signal) },
       configuration: { run: () => this.#unlessDiskStalled(() => this.#applyDynamicChanges()) },
@@ -573,7 +571,7 @@ export class Agent {
             signal,
           ),
       },
-      inPlaceUpgrade: { run: () => this.#inPlace.afterCycle() },
+      inPlaceUpgrade: { run: () => this.#inPlaceUpgrade.beginDueStep() },
     }
   }
 
@@ -583,118 +581,29 @@ export class Agent {
     if (!seen) return
     const wallMs = clock.wallMs() - elapsedMs(seen.at, clock.now())
     const members = memory.store.view?.members ?? []
-    this.#history.addObservation(seen, { name, members, loopWaitMs: memory.settings.loopWaitMs, wallMs })
+    this.#walHistory.addObservation(seen, { name, members, loopWaitMs: memory.settings.loopWaitMs, wallMs })
   }
 
   async #applyDynamicChanges(): Promise<void> {
     const { memory } = this.#ha
-    if (memory.store.dynamicConfig !== this.#dynamicInForce) await this.#useDynamic(memory.store.dynamicConfig)
-    else if (roleClass(this.#parts.server.ports.postgres.role) !== this.#roleClass)
-      await this.#applyConfiguration({ local: false, sighup: false })
-    await this.#saveDynamic()
+    await this.#applier.afterCycle(memory.store.dynamicConfig)
     const [{ view }, server] = [memory.store, this.#parts.server.ports.postgres.current()]
     // The cycle does not wait for this write, because the disk may hang.
     if (server && view?.initialize === memory.bootstrap.systemIdentifier)
       void this.#scopeCheck.remember(view, server.pid)
   }
 
-  /** Makes this the dynamic configuration, and applies it if its content has changed. */
-  async #useDynamic(document: JsonObject): Promise<void> {
-    const before = this.#dynamicInForce
-    this.#dynamicInForce = document
-    if (JSON.stringify(document) === JSON.stringify(before) || !this.#parts.settings.changeDynamic(document)) return
-    // If only the `upgrade` section has changed, the configuration is not applied again. That section holds no server settings, and applying would
-    // delay an upgrade during which clients wait.
-    if (JSON.stringify({ ...document, upgrade: null }) !== JSON.stringify({ ...before, upgrade: null }))
-      await this.#applyConfiguration({ local: false, sighup: false })
-  }
-
-  /**
-   * Applies the current configuration to the agent's parts and to PostgreSQL. Logging comes first, so that a broken `log` section ends the reload
-   * before any other part has changed.
-   * @param local the agent's own configuration file has changed
-   * @param sighup the user has asked for a reload
-   */
-  async #applyConfiguration({ local, sighup }: { readonly local: boolean; readonly sighup: boolean }): Promise<void> {
-    const { settings, log, server, store, reconnectPeers, reconfigureFence } = this.#parts
-    const { config } = settings
-    this.#roleClass = roleClass(server.ports.postgres.role)
-    if (local) {
-      const logging = await log.reconfigure(config.log)
-      if (logging.kind === 'broken') throw new Error(`log: ${logging.reason}`)
-      reconnectPeers(config)
-    }
-    if (local) await reconfigureFence()
-    if (local || sighup) {
-      const listening = await this.#api?.reload(config.restapi)
-      if (listening?.kind === 'failed') log.log('api').error(listening.reason)
-    }
-    await server.ports.configuration.apply({ force: sighup }, this.#stopping.signal)
-    if (local) for (const one of [store, this.#formation]) one.reload(config.store.section)
-  }
-
-  /** Saves the dynamic configuration in the data directory. The next agent uses that copy until it has read the DCS, or if the DCS has lost it. */
-  async #saveDynamic(): Promise<void> {
-    const { server, settings, log } = this.#parts
-    const { role } = server.ports.postgres
-    const document = settings.config.dynamic
-    if (role === 'uninitialized' || document === this.#cachedDynamic || Object.keys(document).length === 0) return
-    const problem = await saveCache(settings.config.postgresql.dataDir, document)
-    if (problem === null) this.#cachedDynamic = document
-    else log.log('agent').error(problem)
-  }
-
-  /** Whether this cluster must refuse clients, because it is one of the two clusters of a logical upgrade and the other one serves them now. */
-  #isClosedByUpgrade(): boolean {
-    return this.#upgrade.routed?.isOpen === false
-  }
-
-  /** What this member reports to the routers, the programs that direct clients to the primary. */
-  #routingFacts(): RoutingFacts {
-    const { settings, server } = this.#parts
-    const { name, scope, postgresql } = settings.config
-    const { memory } = this.#ha
-    const upgrade = this.#upgrade.routed
-    const isSiteClosed = this.#parts.problems.list.some(closesSite)
-    return {
-      scope: upgrade?.scope ?? scope,
-      // This `epoch` is unrelated to the peer lease. It grows with the steps of a major upgrade, so that routers prefer the newer state. During a
-      // logical upgrade both clusters report one `scope`, so that routers see them as one.
-      epoch: Math.max(upgrade?.step ?? 0, this.#inPlace.epoch),
-      isClosed: this.#isClosedByUpgrade(),
-      // A closed site and a standby cluster take no writes, so routers may turn to the partner site.
-      ...((isSiteClosed || memory.settings.standbyCluster) && { yieldsToPartner: true }),
-      member: name,
-      systemIdentifier: memory.bootstrap.systemIdentifier,
-      ...serverAddress(postgresql.connectAddress ?? server.ports.sql.clientAddress),
-      members: { ...upgrade?.members, ...knownMembers(this.#ha) },
-      // A standby gets read-only clients unless it has stalled or lags too far.
-      reads:
-        standbyStall(progressVerdict(this.#ha)) === null &&
-        isGoodForReaders(memory.store.lastLeaderView, name, memory.settings.routingMaxLagBytes),
-      readsWithoutPrimary: isNearPrimary(
-        memory.store.view ?? memory.store.lastLeaderView,
-        name,
-        memory.settings.routingMaxLagBytes,
-      ),
-    }
-  }
-
   /** The addresses, tags and version that this member publishes in its member key. */
   #identity(): Identity {
-    const { settings, server } = this.#parts
-    const { config } = settings
-    const { postgresql, restapi } = config
+    const { config } = this.#parts.settings
     return {
-      connUrl: connUrl(postgresql.connectAddress ?? server.ports.sql.clientAddress, postgresql.database),
-      apiUrl: `${restapi.certfile === null ? 'http' : 'https'}://${restapi.connectAddress}/patroni`,
-      proxyUrl: postgresql.proxyAddress === null ? null : connUrl(postgresql.proxyAddress, postgresql.database),
+      ...publishedUrls(this.#parts),
       raftAddress: this.#parts.store.raftGroup?.()?.self,
-      accessRules: this.#checkups.accessRules,
+      accessRules: this.#fileCheck.accessRules,
       ...(config.site === null ? {} : { site: config.site }),
       conversion: this.#defaultReplication.consent,
       version: VERSION,
-      tags: { ...publishedTags(config.tags), ...this.#defaultReplication.tags, ...this.#inPlace.tags },
+      tags: { ...publishedTags(config.tags), ...this.#defaultReplication.tags, ...this.#inPlaceUpgrade.tags },
     }
   }
 }

@@ -69,6 +69,13 @@ commands:
  */
 const CONTROLLER = 'raft-controller'
 
+/** These options exclude each other. */
+const MODE_OPTIONS = [
+  { option: 'validate-config', mode: 'validate' },
+  { option: 'generate-sample-config', mode: 'sample' },
+  { option: 'generate-config', mode: 'generate' },
+] as const
+
 /** Reads the command line (spec configuration.md 11.1). Returns an error message for bad arguments. */
 export function readArguments(argv: readonly string[]): Arguments | string {
   if (argv[0] === CONTROLLER) {
@@ -97,12 +104,10 @@ export function readArguments(argv: readonly string[]): Arguments | string {
       return { mode: values.help ? 'help' : subject, configPath: rest[0] ?? null, ...none }
     }
     if (positionals.length > 1) return `unrecognized arguments: ${positionals.slice(1).join(' ')}`
-    const modes = (['validate-config', 'generate-sample-config', 'generate-config'] as const).filter(
-      (mode) => values[mode],
-    )
-    if (modes.length > 1) return `argument --${modes[1]}: not allowed with argument --${modes[0]}`
+    const [chosen, other] = MODE_OPTIONS.filter(({ option }) => values[option])
+    if (chosen && other) return `argument --${other.option}: not allowed with argument --${chosen.option}`
     return {
-      mode: values.help ? 'help' : values.version ? 'version' : modeOf(modes[0]),
+      mode: values.help ? 'help' : values.version ? 'version' : (chosen?.mode ?? 'run'),
       configPath: positionals[0] ?? null,
       ignoreListenPort: values['ignore-listen-port'] ?? false,
       print: values.print ?? false,
@@ -110,18 +115,5 @@ export function readArguments(argv: readonly string[]): Arguments | string {
     }
   } catch (error) {
     return errorText(error)
-  }
-}
-
-function modeOf(option: 'validate-config' | 'generate-sample-config' | 'generate-config' | undefined): Mode {
-  switch (option) {
-    case 'validate-config':
-      return 'validate'
-    case 'generate-sample-config':
-      return 'sample'
-    case 'generate-config':
-      return 'generate'
-    case undefined:
-      return 'run'
   }
 }

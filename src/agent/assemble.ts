@@ -9,10 +9,10 @@ import type { LocalConfiguration } from '../config/local.ts'
 import { EARLY_LOG } from '../config/sections/section-log.ts'
 import type { Config, Problem } from '../config/types.ts'
 import { selectStore } from '../dcs/select.ts'
-import type { Store, StoreIdentity } from '../dcs/tree/store.ts'
+import type { Store } from '../dcs/tree/store.ts'
 import { FenceLayers } from '../fence/layers.ts'
 import { createLogging, type Logging } from '../log/logging.ts'
-import type { Clock } from '../ports/clock.ts'
+import { type Clock, inTime } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import { passwordFileProblem } from '../postgres/connection/password-file.ts'
 import { createPostgres } from '../postgres/postgres.ts'
@@ -20,6 +20,7 @@ import { systemClock } from '../system/clock.ts'
 import { outranksChildren } from '../system/priority.ts'
 import { systemRandom } from '../system/random.ts'
 import { Agent } from './agent.ts'
+import { clientIdentity, type KeyTree } from './dcs-client.ts'
 import { guardFor, watchdogFor } from './guard.ts'
 import { CycleJournal } from './journal.ts'
 import { JournalFiles } from './journal-files.ts'
@@ -62,18 +63,13 @@ export async function assemble(
   })
   const logging = await log.reconfigure(config.log)
   if (logging.kind === 'broken') return { kind: 'problems', problems: [problem('log', logging.reason)] }
-  // This clock also measures for how long the host has not let the agent run.
   const clock = withStarvation(systemClock, log.log('agent'))
   const problems = new MemberProblems()
   const settings = new SettingsSource(config, local, origin, minimumTiming, { log: log.log('config'), problems })
-  const { ttl, loopWait, retryTimeout } = config.timing
-  const { name, scope } = config
-  const timing = { ttlMs: ttl * 1000, loopWaitMs: loopWait * 1000, retryTimeoutMs: retryTimeout * 1000 }
   const storeDeps = { clock, random, log: log.log('dcs'), userAgent: `Patroni/${VERSION}` }
-  const ownKeys = { group: config.citus?.group ?? null, prefix: config.storePrefix }
   const selected = selectStore(
     config.store,
-    { name, scope, timing, ...ownKeys, mode: 'member' },
+    { ...clientIdentity(config), mode: 'member' },
     // The DCS adapter is created before `raftHost`, but calls `raftHost` only after the adapter has been started.
     {
       ...storeDeps,
@@ -86,13 +82,8 @@ export async function assemble(
     },
   )
   if (selected.kind === 'problems') return selected
-  // Opens a further DCS client, which is no member. `place` selects this cluster's keys, or those of another Citus group.
-  const openClient = (place: Pick<StoreIdentity, 'group' | 'prefix'>, clientLog: Log): Store => {
-    const other = selectStore(
-      config.store,
-      { name, scope, timing, ...place, mode: 'client' },
-      { ...storeDeps, log: clientLog },
-    )
+  const openClient = (clientLog: Log, tree?: KeyTree): Store => {
+    const other = selectStore(config.store, clientIdentity(config, tree), { ...storeDeps, log: clientLog })
     // This cannot fail in practice, because the first call of `selectStore` has accepted the same DCS configuration.
     if (other.kind === 'problems') throw new Error(other.problems[0]?.message)
     // Credentials may have changed since the start.
@@ -101,14 +92,11 @@ export async function assemble(
   }
   const pgpassProblem = await passwordFileProblem(config.postgresql.pgpass)
   if (pgpassProblem !== null) return { kind: 'problems', problems: [problem('postgresql.pgpass', pgpassProblem)] }
-  // The agent locks its code into memory, so that it need not wait for a busy disk to read it again. `lockRefusal` says why that has failed.
-  const lockRefusal = await lockCode()
-  // The log notes if the code is not locked, or if the agent has no higher CPU priority than PostgreSQL (`outranksChildren`).
-  for (const { text, todo } of missingProtections({ outranksServer: outranksChildren(), lockRefusal }))
+  const whyCodeIsPageable = await lockCode()
+  for (const { text, todo } of missingProtections({ outranksServer: outranksChildren(), whyCodeIsPageable }))
     log.log('agent').info(`Note: ${text}. ${todo}`)
   const peers = new MemberPeers(config, { clock, log: log.log('ha') })
-  // `service` sends the agent's notifications to systemd.
-  const service = serviceState(process.env, clock, log.log('agent'))
+  const systemd = serviceState(process.env, clock, log.log('agent'))
   // The server and the lease guard are built before the agent, and call back into it through this variable.
   let agent: Agent | null = null
   const server = createPostgres({
@@ -147,27 +135,22 @@ export async function assemble(
   })
   agent = new Agent({
     settings,
-    configPath: origin.path,
     clock,
     random,
     log,
     store: selected.store,
-    openGroup: (place) => openClient(place, storeDeps.log),
-    openQuietClient: () => openClient(ownKeys, debugOnly(storeDeps.log)),
+    openGroup: (group) => openClient(storeDeps.log, { scope: config.scope, group }),
+    openQuietClient: () => openClient(debugOnly(storeDeps.log)),
     server,
     problems,
     peers,
-    reconnectPeers: (changed) => peers.reconnect(changed),
     fence,
     reconfigureFence: () => watchdog.reconfigured(),
-    peerGuard: guard.peerGuard,
-    timeGuard: guard.timeGuard,
-    unreportedGuardKill: guard.newStrike,
-    leaveGuard: guard.cleanUpAtExit,
-    lockRefusal,
+    guard,
+    whyCodeIsPageable,
     serve: (control) => new RestServer({ control, clock, log: log.log('api') }, settings.config.restapi),
     journal: await openJournal(config, clock, log),
-    service,
+    systemd,
   })
   return { kind: 'agent', agent, log }
 }
@@ -188,7 +171,7 @@ async function openJournal(config: Config, clock: Clock, log: Logging): Promise<
   })
   const close = async (): Promise<void> => {
     cycles.close()
-    await Promise.race([files?.flush(), clock.sleep(JOURNAL_GRACE_MS, new AbortController().signal)])
+    if (files) await inTime(clock, JOURNAL_GRACE_MS, files.flush())
   }
   return { cycles, close }
 }

@@ -17,7 +17,7 @@ interface Counters {
 }
 
 export interface BackendSample {
-  readonly of: (pid: number) => BackendUse
+  readonly useOf: (pid: number) => BackendUse
   /** Why files in /proc could not be read, at most one error for each kind of file. */
   readonly unreadable: readonly string[]
 }
@@ -52,7 +52,7 @@ export class BackendMeter {
       (all.length === pids.length ? all : all.filter((text) => !/ENOENT|ESRCH/.test(text))).slice(0, 1),
     )
     return {
-      of: (pid) => useOf(last?.counters.get(pid), counters.get(pid), last ? elapsedMs(last.at, now) : 0),
+      useOf: (pid) => useBetween(last?.counters.get(pid), counters.get(pid), last ? elapsedMs(last.at, now) : 0),
       unreadable: reasons,
     }
   }
@@ -70,7 +70,7 @@ function countersOf([stat = '', status = '', io = '']: readonly string[]): Count
 }
 
 /** One backend's use between two samples. `cpu` is a share of one core. */
-function useOf(before: Counters | undefined, after: Counters | undefined, passedMs: number): BackendUse {
+function useBetween(before: Counters | undefined, after: Counters | undefined, passedMs: number): BackendUse {
   if (!after) return UNMEASURED
   const known = (value: number): number | null => (Number.isFinite(value) ? value : null)
   // The start time is compared, because a new process may reuse a PID.

@@ -3,10 +3,8 @@ import { test } from 'node:test'
 import { isLive } from '../api/monitoring/probes.ts'
 import { Loop } from '../ha/loop.ts'
 import { Scene } from '../ha/testing/scene.ts'
-import { createControl } from './control.ts'
-import { SharedStatusQuery } from './observer.ts'
-
-const refuse = () => ({ ok: false, text: 'no' })
+import { haControl } from './control.ts'
+import { SharedStatusQuery } from './status-query.ts'
 
 /** Starts an agent whose second cycle hangs. Returns a function that advances the clock and reads the health checks. */
 async function hanging(scene: (s: Scene) => void) {
@@ -19,51 +17,18 @@ async function hanging(scene: (s: Scene) => void) {
   Object.assign(dcs, {
     load: (...args: Parameters<typeof load>) => (++reads > 1 ? new Promise(() => {}) : load(...args)),
   })
-  const control = createControl({
-    isClosed: () => false,
-    receivePeerLease: () => ({ kind: 'refused', reason: 'fast_failover is off' }),
+  const control = haControl({
     ha: s.ha,
     loop,
-    observer: new SharedStatusQuery(sql, clock),
+    statusQuery: new SharedStatusQuery(sql, clock),
     scope: 'demo',
-    version: '5.0.0',
     configuredTags: () => ({}),
+    isClosedByUpgrade: () => false,
     cloneProgress: () => null,
-    coordinator: null,
-    relatedMembers: async () => [],
-    routing: {
-      pollRouting: () => Promise.reject(new Error('not asked')),
-      currentRouting: () => Promise.reject(new Error('not asked')),
-      recordHoldAnswer: () => false,
-      recordArrival: () => {},
-      awaitArrivals: async () => [],
-    },
+    divergedWal: () => [],
     logQueue: () => ({ size: 0, lost: 0 }),
     cycles: { cycles: 0, tookMs: 0 },
-    insight: {
-      view: () => null,
-      lostMembers: () => [],
-      storeHeardMsAgo: () => 0,
-      isStoreSilent: () => false,
-      isServerSuspended: () => false,
-      leaseLeftMs: () => 0,
-      disks: () => [],
-      walHistory: () => [],
-      work: () => [],
-      activity: () => Promise.reject(new Error('not asked')),
-      ask: async () => ({ kind: 'silent', reason: '' }),
-      commitSettings: async () => null,
-      serverRole: async () => 'unknown',
-      successors: () => [],
-      standbysOf: () => [],
-    },
-    journal: () => [],
-    followUpgrade: async () => refuse(),
-    obstaclesToRejoin: async () => [],
-    setSuperuserPassword: async () => null,
-    backups: { report: async () => null, begin: refuse, archive: async () => refuse(), figures: () => null },
-    requestReload: () => {},
-    terminate: () => {},
+    backups: { figures: () => null },
   })
   void loop.run(s.ha, { beforeCycle: async () => {}, afterCycle: async () => {} }, new AbortController().signal)
   for (let i = 0; i < 300; i++) await Promise.resolve()

@@ -1,8 +1,9 @@
-// The REST server decides nothing itself. This file builds `AgentControl`, through which its handlers read the member's state and pass requests, such
+// The REST server decides nothing itself. This file builds the core of `AgentControl`, through which its handlers read the member's state and pass requests, such
 // as a restart or a reinitialization, to the HA code.
 
 import type { Tags } from '../cluster/keys/tags.ts'
 import { syncMode } from '../cluster/settings/settings.ts'
+import { VERSION } from '../cluster/version.ts'
 import type { DivergedWal } from '../cluster/wal/diverged-wal.ts'
 import { bootstrapOnRequest } from '../ha/bootstrap/bootstrap.ts'
 import { isOnDeadTimeline } from '../ha/data/dead-timeline.ts'
@@ -20,41 +21,42 @@ import { checkSuccessors } from '../ha/requests/successor-check.ts'
 import { offeredPartnerRecord } from '../ha/site/watch.ts'
 import { loadView, newCycle } from '../ha/view-loading.ts'
 import { decided, type Ha, journalSeen } from '../ha/world.ts'
-import type { CoordinatorApi } from '../ports/citus.ts'
+import type { BackupApi } from '../ports/backups.ts'
 import { aborted, withBudget } from '../ports/clock.ts'
 import type { AgentControl, CloneProgress, MemberStatus, RestartAnswer, RestartRequest } from '../ports/control.ts'
-import type { SharedStatusQuery } from './observer.ts'
+import { knownMembers } from './ha-facts.ts'
+import type { SharedStatusQuery } from './status-query.ts'
 
 export interface ControlParts {
   readonly ha: Ha
   readonly loop: Loop
-  /** The query of the local server's status, whose result the REST requests share. */
-  readonly observer: SharedStatusQuery
+  readonly statusQuery: SharedStatusQuery
   readonly scope: string
-  readonly version: string
   /** The tags of the current local configuration, filtered for publication. */
   readonly configuredTags: () => Tags
-  /** Whether this cluster must refuse clients, because it is one of the two clusters of a logical upgrade and the other one serves them now. */
-  readonly isClosed: () => boolean
+  readonly isClosedByUpgrade: () => boolean
   readonly cloneProgress: () => CloneProgress | null
-  readonly divergedWal?: () => readonly DivergedWal[]
-  readonly logQueue: () => { readonly size: number; readonly lost: number }
+  readonly divergedWal: () => readonly DivergedWal[]
+  readonly logQueue: () => NonNullable<MemberStatus['logQueue']>
   readonly cycles: NonNullable<MemberStatus['cycles']>
-  readonly routing: AgentControl['routing']
-  readonly insight: AgentControl['insight']
-  readonly backups: NonNullable<AgentControl['backups']>
-  readonly certificates?: AgentControl['certificates']
-  readonly warming?: AgentControl['warming']
-  readonly coordinator: CoordinatorApi | null
-  readonly relatedMembers: NonNullable<AgentControl['relatedMembers']>
-  readonly obstaclesToRejoin: NonNullable<AgentControl['obstaclesToRejoin']>
-  readonly followUpgrade: NonNullable<AgentControl['followUpgrade']>
-  readonly receivePeerLease: NonNullable<AgentControl['receivePeerLease']>
-  readonly journal: NonNullable<AgentControl['journal']>
-  readonly setSuperuserPassword: AgentControl['setSuperuserPassword']
-  readonly requestReload: () => void
-  readonly terminate: () => void
+  readonly backups: Pick<BackupApi, 'figures'>
 }
+
+/** The operations that the HA code does not carry out. The agent adds them from its other parts. */
+type Others =
+  | 'routing'
+  | 'insight'
+  | 'backups'
+  | 'certificates'
+  | 'warming'
+  | 'coordinator'
+  | 'relatedMembers'
+  | 'receivePeerLease'
+  | 'followUpgrade'
+  | 'obstaclesToRejoin'
+  | 'journal'
+  | 'setSuperuserPassword'
+  | 'reload'
 
 /** The conditions that a restart request may set: the member's role, a PostgreSQL version, and that a restart is pending. */
 const conditionsOf = (
@@ -65,38 +67,25 @@ const conditionsOf = (
   restartPending: request.restartPending ?? false,
 })
 
-/** Most operations only delegate, to one of `parts` or to a function of ha/. */
-export function createControl(parts: ControlParts): AgentControl {
-  const { ha, loop, observer } = parts
+export function haControl(parts: ControlParts): Required<Omit<AgentControl, Others>> {
+  const { ha, loop, statusQuery } = parts
   const { memory, dcs } = ha
   return {
     status: () => memberStatus(parts),
-    observe: (maxAgeMs, budget) => observer.observe(maxAgeMs, budget),
+    observe: (maxAgeMs, budget) => statusQuery.observe(maxAgeMs, budget),
     loadView: (budget) => loadView(ha, budget.signal),
     dcs,
-    routing: parts.routing,
-    insight: parts.insight,
-    backups: parts.backups,
-    certificates: parts.certificates,
-    warming: parts.warming,
-    ...(parts.coordinator ? { coordinator: parts.coordinator } : {}),
-    followUpgrade: parts.followUpgrade,
-    obstaclesToRejoin: parts.obstaclesToRejoin,
-    receivePeerLease: parts.receivePeerLease,
-    journal: parts.journal,
     knownMembers: () => knownMembers(ha),
-    relatedMembers: parts.relatedMembers,
     noteRequest: (request) => journalSeen(ha, 'REST request', request),
     // A primary that suspects its own stall asks this member to probe it.
     probe: new Witness(ha).answer,
     wake: loop.wake,
-    reload: parts.requestReload,
     restart: (request, budget) => restartNow(ha, request, budget.signal),
     scheduleRestart: async (request) => {
       if (memory.scheduledRestart) return { ok: false, text: 'Another restart is already scheduled' }
       const { schedule: _schedule, ...raw } = request.raw
       const seen = await withBudget(ha.clock, 2000, new AbortController().signal, (budget) =>
-        observer.observe(1000, budget),
+        statusQuery.observe(1000, budget),
       )
       setScheduledRestart(memory, {
         ...conditionsOf(request),
@@ -117,7 +106,6 @@ export function createControl(parts: ControlParts): AgentControl {
       return true
     },
     bootstrap: (budget) => bootstrapOnRequest(ha, budget.signal),
-    setSuperuserPassword: parts.setSuperuserPassword,
     reinitialize: (request, budget) => reinitialize(ha, request, budget.signal),
     switchoverObstacle: async (view, request, budget) => {
       const because = await switchoverObstacle(ha, view, request, budget.signal)
@@ -128,14 +116,7 @@ export function createControl(parts: ControlParts): AgentControl {
     checkSuccessors: (view, request, signal) => checkSuccessors(newCycle(ha, view, signal), request),
     receiveFailsafe: (body) => receiveFailsafe(ha, body),
     receiveFailsafeRelease: (release) => receiveFailsafeRelease(ha, release),
-    terminate: parts.terminate,
   }
-}
-
-/** Returns the REST address of each member, from the last DCS view that had a leader (`lastLeaderView`). */
-export function knownMembers({ memory }: Ha): Readonly<Record<string, string>> {
-  const members = memory.store.lastLeaderView?.members ?? []
-  return Object.fromEntries(members.flatMap(({ name, data }) => (data.apiUrl ? [[name, data.apiUrl]] : [])))
 }
 
 /** Assembles the member's status from memory, without a query to PostgreSQL or the DCS. */
@@ -143,9 +124,8 @@ function memberStatus({
   ha,
   loop,
   scope,
-  version,
   configuredTags,
-  isClosed,
+  isClosedByUpgrade,
   cloneProgress,
   divergedWal,
   logQueue,
@@ -154,19 +134,17 @@ function memberStatus({
 }: ControlParts): MemberStatus {
   const { memory, actions, postgres, configuration, sql, fence, name, problems } = ha
   const { store, position, report, settings } = memory
-  // These are the facts that this member reports to the candidates of an election. `view` is `null` if it is so old that another member may have led
-  // since, and `isIncomplete` says that this member may lack WAL that it has confirmed.
-  const { view, proof, isIncomplete, ...voteFields } = voterFacts(ha)
+  const { view, proof, ...voteFields } = voterFacts(ha)
   return {
     name,
     scope,
     site: ha.identity().site,
-    version,
+    version: VERSION,
     role: postgres.role,
     state: postgres.state,
     stateSince: postgres.stateSince,
     holdsLock: isLeader(ha),
-    isClosed: isClosed(),
+    isClosed: isClosedByUpgrade(),
     // In a synchronous mode, a member with the lock is promoted only after its standbys have caught up.
     awaitsStandbys: syncMode(settings) !== 'off' && postgres.role !== 'primary',
     view,
@@ -192,7 +170,6 @@ function memberStatus({
     serverVersion: sql.serverVersion,
     walOnDisk: memory.start.walOnDisk,
     walProof: proof,
-    isIncomplete,
     ...voteFields,
     wait: memory.wait,
     localTimeline: position.timeline,
@@ -201,7 +178,7 @@ function memberStatus({
     longAction: actions.running?.text ?? null,
     cloneProgress: cloneProgress(),
     get divergedWal() {
-      return divergedWal?.() ?? []
+      return divergedWal()
     },
     // This is a getter, because it reads the process table and a health check must not cost a file read.
     get postmasterAlive() {

@@ -1,32 +1,26 @@
-import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING } from '../cluster/settings/settings.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
-import { later } from '../cluster/time.ts'
-import { VERSION } from '../cluster/version.ts'
 import { loadCache } from '../config/cache.ts'
 import { loadConfiguration } from '../config/configuration.ts'
 import { effectiveConfig } from '../config/effective.ts'
 import { readEnvironment } from '../config/environment.ts'
 import { bootstrapDifferences, type ExplainedSetting, explainSettings } from '../config/explain.ts'
 import { printProblem } from '../config/local.ts'
-import type { Config, Problem } from '../config/types.ts'
+import type { Config } from '../config/types.ts'
 import { selectStore } from '../dcs/select.ts'
-import { systemClock } from '../system/clock.ts'
-import { systemRandom } from '../system/random.ts'
-import { hasGuard } from './guard.ts'
-import { hostFacts } from './settings-source.ts'
+import { COMMAND_DEPS, clientIdentity, readAndClose } from './dcs-client.ts'
+import { minimumTimingOf } from './guard.ts'
+import { hostFacts, localOnlyConfig, printProblems } from './settings-source.ts'
 
 const STORE_MS = 5000
-const SILENT = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
 
 /** Runs `matriarch config explain FILE`, which prints each setting in force and where it comes from. Returns the exit code. */
 export async function explain(path: string | null): Promise<number> {
   const loaded = await loadConfiguration({ path, env: readEnvironment(process.env) })
-  if (loaded.kind === 'broken') return printErrors(loaded.problems)
+  if (loaded.kind === 'broken') return printProblems(loaded.problems)
   const { local } = loaded
-  // The local configuration is built first, because it says where the DCS is, and whether a lease guard allows shorter timings.
-  const localOnly = effectiveConfig({ local, dynamic: {}, previous: null, place: hostFacts() })
-  if (localOnly.kind === 'broken') return printErrors(localOnly.problems)
-  const minimumTiming = hasGuard(localOnly.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
+  const localOnly = localOnlyConfig(local)
+  if (localOnly.kind === 'broken') return printProblems(localOnly.problems)
+  const minimumTiming = minimumTimingOf(localOnly.config)
   const found = await dynamicDocument(localOnly.config)
   // The agent's cached copy of the dynamic configuration supplies the last good value of a setting that is invalid in the DCS.
   const cached = await loadCache(localOnly.config.postgresql.dataDir)
@@ -38,7 +32,7 @@ export async function explain(path: string | null): Promise<number> {
     place: hostFacts(),
     minimumTiming,
   })
-  if (effective.kind === 'broken') return printErrors(effective.problems)
+  if (effective.kind === 'broken') return printProblems(effective.problems)
   const { config } = effective
   const settings = explainSettings({ config, local, dynamic: config.dynamic, dynamicOrigin: found.origin })
   process.stdout.write(settings.map(printSetting).join(''))
@@ -74,29 +68,9 @@ async function dynamicDocument(config: Config): Promise<FoundDynamic> {
 
 /** Reads the `config` key from the DCS. Returns a text with the reason if that fails. */
 async function storedDynamic(config: Config): Promise<JsonObject | string> {
-  const { ttl, loopWait, retryTimeout } = config.timing
-  const timing = { ttlMs: ttl * 1000, loopWaitMs: loopWait * 1000, retryTimeoutMs: retryTimeout * 1000 }
-  const { name, scope, storePrefix: prefix } = config
-  const identity = { name, scope, group: config.citus?.group ?? null, prefix, mode: 'client', timing } as const
-  const deps = { clock: systemClock, random: systemRandom, log: SILENT, userAgent: `Matriarch/${VERSION}` }
-  const selected = selectStore(config.store, identity, deps)
+  const selected = selectStore(config.store, clientIdentity(config), COMMAND_DEPS)
   if (selected.kind === 'problems') return selected.problems.map(printProblem).join('; ')
-  const { store } = selected
-  const deadline = later(systemClock.now(), STORE_MS)
-  const { signal, done } = systemClock.deadline(deadline)
-  try {
-    const started = await store.start(signal)
-    if (started.kind !== 'ready') return started.kind === 'fatal' ? started.text : started.reason
-    const view = await store.load({ deadline, signal })
-    if (view.kind !== 'done') return view.reason
-    return view.value.config?.valid ? view.value.config.document : 'it has no configuration of this cluster'
-  } finally {
-    done()
-    await store.close()
-  }
-}
-
-function printErrors(problems: readonly Problem[]): number {
-  for (const problem of problems) process.stderr.write(`${printProblem(problem)}\n`)
-  return 1
+  const view = await readAndClose(selected.store, STORE_MS)
+  if (typeof view === 'string') return view
+  return view.config?.valid ? view.config.document : 'it has no configuration of this cluster'
 }

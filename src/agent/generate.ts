@@ -10,8 +10,8 @@ import { Writable } from 'node:stream'
 import { SURVEY_OPTIONS } from '../cluster/connections/session-settings.ts'
 import { tooOld } from '../cluster/supported-server.ts'
 import { errorText } from '../cluster/text/error-text.ts'
-import { isObject, type JsonObject } from '../cluster/text/json.ts'
-import { later } from '../cluster/time.ts'
+import { type JsonObject, sectionOf } from '../cluster/text/json.ts'
+import { at, textAt } from '../config/document-path.ts'
 import { readEnvironment } from '../config/environment.ts'
 import {
   baseConfiguration,
@@ -23,6 +23,7 @@ import {
   sampleConfiguration,
 } from '../config/generated.ts'
 import { isPrivateFolder } from '../files/own-folder.ts'
+import { withBudget } from '../ports/clock.ts'
 import { sqlConnector } from '../postgres/connection/connection.ts'
 import { parseConninfo } from '../postgres/connection/conninfo.ts'
 import { replaceFile } from '../postgres/files.ts'
@@ -43,15 +44,12 @@ const KEYWORD_MIN_VERSION: Readonly<Record<string, number>> = {
   sslnegotiation: 170000,
 }
 /** These are libpq's defaults. They are used, and so written into the file, only if `--dsn` is given. */
-const DSN_DEFAULTS = {
+const DSN_DEFAULTS: Readonly<Record<string, string>> = {
   sslmode: 'prefer',
   gssencmode: 'prefer',
   channel_binding: 'prefer',
   sslnegotiation: 'postgres',
 }
-
-/** An error whose message is for the user. It gives exit code 1. */
-class GenerationError extends Error {}
 
 /** Runs `--generate-sample-config` and `--generate-config` (spec configuration.md 10). Returns the exit code. */
 export async function generateConfiguration(args: Arguments): Promise<number> {
@@ -104,11 +102,11 @@ async function thisHost(): Promise<Host> {
 
 /** Adds `bin_dir` if neither the environment nor PATH leads to PostgreSQL's binaries. */
 function withBinDir(base: JsonObject): JsonObject {
-  const postgresql = isObject(base['postgresql']) ? base['postgresql'] : {}
+  const postgresql = sectionOf(base, 'postgresql')
   if ((postgresql['bin_dir'] ?? '') !== '' || postgresql['bin_name'] !== undefined) return base
   const found = findPostgres(process.env['PATH'] ?? '')
   if (found === null)
-    throw new GenerationError(
+    throw new Error(
       'PostgreSQL was not found, neither in PATH nor where distributions put it: set PATRONI_POSTGRESQL_BIN_DIR to the directory of its binaries',
     )
   // An empty text means that PATH has the binaries.
@@ -116,32 +114,36 @@ function withBinDir(base: JsonObject): JsonObject {
 }
 
 function installedVersion(base: JsonObject): number {
-  const postgresql = isObject(base['postgresql']) ? base['postgresql'] : {}
-  const names = isObject(postgresql['bin_name']) ? postgresql['bin_name'] : {}
-  const name = typeof names['postgres'] === 'string' ? names['postgres'] : 'postgres'
-  const binDir = typeof postgresql['bin_dir'] === 'string' ? postgresql['bin_dir'] : ''
+  const name = textAt(base, ['postgresql', 'bin_name', 'postgres']) || 'postgres'
+  const binDir = textAt(base, ['postgresql', 'bin_dir'])
   return supportedVersionOf(binDir === '' ? name : join(binDir, name))
 }
 
-/**
- * Reads the settings of the running server. A login parameter comes from `--dsn`, else from a `PG*` variable, else from `PATRONI_SUPERUSER_*`.
- */
-async function readRunningServer(dsn: string | null, environment: JsonObject): Promise<RunningServer> {
-  const given = dsn === null ? {} : parseConninfo(dsn)
-  if (!given) throw new GenerationError('--dsn is not a valid connection string')
+/** A login parameter comes from `--dsn`, else from a `PG*` variable, else from `PATRONI_SUPERUSER_*`. */
+async function loginKeywords(
+  given: Readonly<Record<string, string>> | null,
+  environment: JsonObject,
+): Promise<Record<string, string>> {
   const { env } = process
-  const superuser = superuserOf(environment)
   const keywords: Record<string, string> = {}
   for (const key of LOGIN_KEYWORDS.split(' ')) {
     // The variable is `PG` plus the keyword, such as PGSSLMODE. libpq has none for `sslpassword`.
     const variable = key === 'sslpassword' ? '' : (env[`PG${key.replaceAll('_', '').toUpperCase()}`] ?? '')
-    const fallback = dsn === null ? '' : (DSN_DEFAULTS[key as keyof typeof DSN_DEFAULTS] ?? '')
-    const configured = superuser[key === 'user' ? 'username' : key]
-    const value = given[key] || variable || (typeof configured === 'string' ? configured : '') || fallback
+    const fallback = given ? (DSN_DEFAULTS[key] ?? '') : ''
+    const configured = at(environment, ['postgresql', 'authentication', 'superuser', key === 'user' ? 'username' : key])
+    const value = given?.[key] || variable || (typeof configured === 'string' ? configured : '') || fallback
     if (value !== '') keywords[key] = value
   }
   keywords['user'] ??= userInfo().username
   keywords['password'] ??= await askPassword(keywords['user'])
+  return keywords
+}
+
+async function readRunningServer(dsn: string | null, environment: JsonObject): Promise<RunningServer> {
+  const given = dsn === null ? {} : parseConninfo(dsn)
+  if (!given) throw new Error('--dsn is not a valid connection string')
+  const { env } = process
+  const keywords = await loginKeywords(dsn === null ? null : given, environment)
   const where: Record<string, string> = {
     host: given['host'] ?? env['PGHOST'] ?? 'localhost',
     port: given['port'] ?? env['PGPORT'] ?? '5432',
@@ -150,21 +152,21 @@ async function readRunningServer(dsn: string | null, environment: JsonObject): P
   const connection = sqlConnector(systemClock).connection({ options: SURVEY_OPTIONS, ...where, ...keywords })
   try {
     const rows = async (sql: string): Promise<readonly JsonObject[]> => {
-      const deadline = later(systemClock.now(), QUERY_MS)
-      const { signal, done } = systemClock.deadline(deadline)
-      const outcome = await connection.query(sql, [], { deadline, signal }).finally(done)
+      const outcome = await withBudget(systemClock, QUERY_MS, new AbortController().signal, (budget) =>
+        connection.query(sql, [], budget),
+      )
       if (outcome.kind === 'rows') return outcome.rows as unknown as readonly JsonObject[]
       const reason = outcome.kind === 'error' ? outcome.message : outcome.reason
-      throw new GenerationError(`PostgreSQL cannot be queried: ${reason}`)
+      throw new Error(`PostgreSQL cannot be queried: ${reason}`)
     }
     const [about] = await rows(
       "SELECT current_setting('is_superuser') AS super, current_setting('server_version_num')::int AS version",
     )
     if (about?.['super'] !== 'on')
-      throw new GenerationError('Only a superuser can read all settings: name one in --dsn or PGUSER')
+      throw new Error('Only a superuser can read all settings: name one in --dsn or PGUSER')
     const version = Number(about['version'])
     const refusal = tooOld('The server', majorName(version))
-    if (refusal !== null) throw new GenerationError(refusal)
+    if (refusal !== null) throw new Error(refusal)
     const settings = settingsIn(await rows(RUNNING_SETTINGS_QUERY))
     const { user = '', password = '', ...options } = keywords
     const known = Object.entries(options).filter(([key]) => version >= (KEYWORD_MIN_VERSION[key] ?? 0))
@@ -189,15 +191,6 @@ async function readRunningServer(dsn: string | null, environment: JsonObject): P
   }
 }
 
-/** Returns the `PATRONI_SUPERUSER_*` values, which apply if neither the DSN nor a `PG*` variable has one. */
-function superuserOf(environment: JsonObject): JsonObject {
-  const names = ['postgresql', 'authentication', 'superuser']
-  return names.reduce<JsonObject>((inner, name) => {
-    const found = inner[name]
-    return isObject(found) ? found : {}
-  }, environment)
-}
-
 /** Reads the password without echoing it. */
 async function askPassword(user: string): Promise<string> {
   if (!process.stdin.isTTY) return ''
@@ -206,8 +199,8 @@ async function askPassword(user: string): Promise<string> {
   process.stderr.write(`Please enter the user password for ${user}: `)
   try {
     return await new Promise((resolve, reject) => {
-      prompt.once('SIGINT', () => reject(new GenerationError('Aborted')))
-      prompt.once('close', () => reject(new GenerationError('Aborted')))
+      prompt.once('SIGINT', () => reject(new Error('Aborted')))
+      prompt.once('close', () => reject(new Error('Aborted')))
       prompt.question('').then(resolve, reject)
     })
   } finally {

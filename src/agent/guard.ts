@@ -1,5 +1,6 @@
 import { access } from 'node:fs/promises'
 import { join } from 'node:path'
+import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING, type Timing } from '../cluster/settings/settings.ts'
 import type { Config } from '../config/types.ts'
 import { noFence } from '../fence/layers.ts'
 import { LeaseFile } from '../fence/lease-file.ts'
@@ -25,6 +26,11 @@ export function hasGuard(config: Config): boolean {
   return config.fence.mode === 'on' && LeaseGuard.isAvailable(guardProgram())
 }
 
+/** A lease guard makes a shorter lease safe, so it lowers the least `ttl`, `loop_wait` and `retry_timeout` that are accepted. */
+export function minimumTimingOf(config: Config): Timing {
+  return hasGuard(config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
+}
+
 /** The lease guard, as the agent uses it. */
 export interface GuardParts {
   readonly fence: Fence
@@ -32,8 +38,8 @@ export interface GuardParts {
   readonly peerGuard: PeerLeaseGuard
   /** Measures how many milliseconds the guard needs to suspend a server here. A string says why that failed. */
   readonly timeGuard: () => Promise<number | string>
-  /** Reports once each kill of this member's server by the guard. Returns `null` if there was no new one. */
-  readonly newStrike: () => Promise<GuardKill | null>
+  /** Returns each kill of this member's server by the guard once, even one from the time of an earlier agent. */
+  readonly takeUnreportedKill: () => Promise<GuardKill | null>
   /** Whether the lease file has a deadline, as it does after the agent of a primary was killed. */
   readonly isArmed: () => Promise<boolean>
   /** Called when the agent ends. It removes the lease file from shared memory if the file is no longer needed. */
@@ -52,7 +58,7 @@ export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
     ),
     timeGuard: () => timeGuard(guardProgram(), file),
     // If there is no place for the lease file, the start of the guard reports that error.
-    newStrike: async () => (hasGuard(config) ? file().then(takeGuardKill, () => null) : null),
+    takeUnreportedKill: async () => (hasGuard(config) ? file().then(takeGuardKill, () => null) : null),
     isArmed: async () => hasGuard(config) && hasDeadline(new LeaseFile(file)).catch(() => false),
     cleanUpAtExit: async () => (hasGuard(config) ? removeIdleLease(await file()) : undefined),
   }

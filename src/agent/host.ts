@@ -15,8 +15,6 @@ interface Ticks {
   readonly stolen: number
 }
 
-export { type Read, readKernelFile }
-
 /** Like `Read`, but it throws, for callers that report the reason. */
 export type StrictRead = (path: string) => string
 export const readStrictly: StrictRead = (path) => readFileSync(path, 'utf8')

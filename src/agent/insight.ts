@@ -4,12 +4,13 @@ import type { WalHistory } from '../diagnostics/status/views/wal-history.ts'
 import { previewStandbys, previewSuccession } from '../ha/leadership/succession/preview.ts'
 import type { Ha } from '../ha/world.ts'
 import { readPeerStatus } from '../peers/status.ts'
-import { aborted, withBudget } from '../ports/clock.ts'
+import { inTime } from '../ports/clock.ts'
 import type { Insight, RaftGroup } from '../ports/insight.ts'
 import { processStat } from '../postgres/processes/process-table.ts'
 import { collectorFiles, type LogFile } from '../postgres/server-log/log-files.ts'
 import type { ActivityWatch } from './activity.ts'
 import { DataSize } from './data-size.ts'
+import { latestView } from './ha-facts.ts'
 import type { StoreProbe } from './store-probe.ts'
 import type { Disks } from './tasks/disks.ts'
 import type { LostMembers } from './tasks/lost-members.ts'
@@ -20,16 +21,13 @@ const DISK_MS = 300
 interface InsightParts {
   readonly dataDir: () => string
   readonly disks: Disks
-  /** Members that have vanished from the DCS. */
-  readonly lost: LostMembers
+  readonly lostMembers: LostMembers
   readonly raftGroup: () => RaftGroup | null
   readonly history: Pick<WalHistory, 'since'>
   readonly work: Insight['work']
-  /** Checks between cycles whether the DCS answers. */
-  readonly probe: StoreProbe
+  readonly dcsProbe: StoreProbe
   readonly activity: ActivityWatch
-  /** The postmaster's PID. */
-  readonly postmaster: () => number | null
+  readonly postmasterPid: () => number | null
   readonly ask: Insight['ask']
 }
 
@@ -39,16 +37,13 @@ interface InsightParts {
  */
 export function createInsight(
   { memory, clock, recovery, sql, fastFailover, probes }: Ha,
-  { disks, lost, raftGroup, history, work, probe, activity, ask, postmaster, dataDir }: InsightParts,
+  { disks, lostMembers, raftGroup, history, work, dcsProbe, activity, ask, postmasterPid, dataDir }: InsightParts,
 ): Insight {
-  const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lastLeaderView
+  const view = (): ReturnType<Insight['view']> => latestView({ memory })
   const startedAt = clock.now()
   let logFiles: Promise<readonly LogFile[]> | null = null
   const size = new DataSize(clock, dataDir)
-  const unlessDiskIsSlow = <T>(answer: Promise<T>): Promise<T | null> =>
-    withBudget(clock, DISK_MS, new AbortController().signal, ({ signal }) =>
-      Promise.race([answer, aborted(signal).then(() => null)]),
-    )
+  const unlessDiskIsSlow = <T>(answer: Promise<T>): Promise<T | null> => inTime(clock, DISK_MS, answer)
   return {
     view,
     async serverLog() {
@@ -60,17 +55,18 @@ export function createInsight(
     },
     dataSize: () => unlessDiskIsSlow(size.bytes()),
     streamError: async () => (probes.streamError ? unlessDiskIsSlow(probes.streamError()) : null),
-    storeHeardMsAgo: () => probe.silentForMs ?? elapsedMs(view() ? memory.store.trust.readAt : startedAt, clock.now()),
+    storeHeardMsAgo: () =>
+      dcsProbe.silentForMs ?? elapsedMs(view() ? memory.store.trust.readAt : startedAt, clock.now()),
     isStoreSilent() {
-      probe.onStatusRequest()
-      return probe.silentForMs !== null
+      dcsProbe.onStatusRequest()
+      return dcsProbe.silentForMs !== null
     },
-    freshView: (budget) => probe.readOnce(budget),
+    freshView: (budget) => dcsProbe.readOnce(budget),
     leaseLeftMs: () => Math.max(0, elapsedMs(clock.now(), memory.lease.until)),
-    lostMembers: () => lost.list(clock.now(), memory.settings, raftGroup()),
+    lostMembers: () => lostMembers.list(clock.now(), memory.settings, raftGroup()),
     raftGroup,
     isServerSuspended() {
-      const pid = postmaster()
+      const pid = postmasterPid()
       return pid !== null && processStat(pid)?.state === 'T'
     },
     fastFailover: () => fastFailover?.state() ?? null,

@@ -48,14 +48,21 @@ export function supportedVersionOf(program: string): ServerVersion {
  * Returns why the server is too old for the agent, or `null`. It changes nothing. Missing data or binaries are no reason to refuse, because
  * they may arrive later.
  */
-export function whyServerIsTooOld({
-  dataDir,
-  binDir,
-  binName,
-}: Pick<Config['postgresql'], 'dataDir' | 'binDir' | 'binName'>): string | null {
+export function whyServerIsTooOld(server: Binaries & { readonly dataDir: string }): string | null {
+  const program = postgresProgram(server)
+  return whyDataVersionIsTooOld(server.dataDir) ?? tooOld(program, askVersion(program).version)
+}
+
+type Binaries = Pick<Config['postgresql'], 'binDir' | 'binName'>
+
+function postgresProgram({ binDir, binName }: Binaries): string {
   const name = binName['postgres'] ?? 'postgres'
-  const program = binDir === '' ? name : join(binDir, name)
-  return whyDataVersionIsTooOld(dataDir) ?? tooOld(program, askVersion(program).version)
+  return binDir === '' ? name : join(binDir, name)
+}
+
+/** Returns 0 if the binaries are missing, or do not tell their version. */
+export function installedMajor(binaries: Binaries): number {
+  return Number.parseInt(askVersion(postgresProgram(binaries)).version, 10) || 0
 }
 
 export function whyDataVersionIsTooOld(dataDir: string): string | null {

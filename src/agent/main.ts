@@ -2,14 +2,13 @@
  * The entry point of the program `matriarch`. It dispatches the subcommands and options, or loads the configuration and runs the agent until it ends.
  */
 import { existsSync } from 'node:fs'
-import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING, type Timing } from '../cluster/settings/settings.ts'
+import type { Timing } from '../cluster/settings/settings.ts'
 import { errorText } from '../cluster/text/error-text.ts'
 import { VERSION } from '../cluster/version.ts'
-import { loadCache } from '../config/cache.ts'
 import { loadConfiguration } from '../config/configuration.ts'
 import { effectiveConfig } from '../config/effective.ts'
 import { readEnvironment } from '../config/environment.ts'
-import { type LocalConfiguration, printProblem } from '../config/local.ts'
+import type { LocalConfiguration } from '../config/local.ts'
 import { isWitness } from '../config/sections/section-store.ts'
 import type { Config, Problem } from '../config/types.ts'
 import { systemClock } from '../system/clock.ts'
@@ -17,10 +16,10 @@ import { exitAfterOutput, exitOnClosedPipe } from '../system/exit.ts'
 import { takePriority } from '../system/priority.ts'
 import { type Arguments, readArguments, USAGE } from './arguments.ts'
 import { assemble } from './assemble.ts'
-import { initialDynamicConfig } from './first-dynamic.ts'
-import { hasGuard } from './guard.ts'
+import { minimumTimingOf } from './guard.ts'
+import { initialDynamic } from './initial-dynamic.ts'
 import { whyServerIsTooOld } from './installed-postgres.ts'
-import { type ConfigOrigin, hostFacts, logProblems } from './settings-source.ts'
+import { type ConfigOrigin, hostFacts, localOnlyConfig, logProblems, printProblems } from './settings-source.ts'
 import { uncaughtErrorHandler } from './survival.ts'
 
 /** The exit code if the agent ends while its log output hangs and the queue of log records is full. */
@@ -40,47 +39,53 @@ async function main(argv: readonly string[]): Promise<void> {
     exitAfterOutput(await adopt(argv.slice(1)))
     return
   }
-  // `init` can also be the name of a configuration file. It is the subcommand if there is no such file, or if the arguments are invalid for an agent
-  // (`readArguments` then returns an error text). The subcommand always has `--cluster`, which an agent does not accept.
-  if (argv[0] === 'init' && (!existsSync('init') || typeof readArguments(argv) === 'string')) {
+  if (isSubcommand('init', argv)) {
     const { init } = await import('./init/init.ts')
     exitAfterOutput(await init(argv.slice(1)))
     return
   }
-  // The same rule applies to `observe`.
-  if (argv[0] === 'observe' && (!existsSync('observe') || typeof readArguments(argv) === 'string')) {
+  if (isSubcommand('observe', argv)) {
     const { observe } = await import('./observe.ts')
     exitAfterOutput(await observe(argv.slice(1)), OUTPUT_FLUSH_LIMIT_MS)
     return
   }
-  const read = readArguments(argv)
-  if (typeof read === 'string') {
-    process.stderr.write(`${USAGE.split('\n')[0]}\nmatriarch: error: ${read}\n`)
+  const args = readArguments(argv)
+  if (typeof args === 'string') {
+    process.stderr.write(`${USAGE.split('\n')[0]}\nmatriarch: error: ${args}\n`)
     exitAfterOutput(2)
     return
   }
-  const isService = read.mode === 'run' || read.mode === 'raft-controller'
+  const isService = args.mode === 'run' || args.mode === 'raft-controller'
   if (!isService) exitOnClosedPipe()
-  exitAfterOutput(await perform(read), isService ? OUTPUT_FLUSH_LIMIT_MS : undefined)
+  exitAfterOutput(await perform(args), isService ? OUTPUT_FLUSH_LIMIT_MS : undefined)
+}
+
+/** The word can also name a configuration file. It is the subcommand if there is no such file, or if an agent would refuse the arguments. */
+function isSubcommand(word: string, argv: readonly string[]): boolean {
+  return argv[0] === word && (!existsSync(word) || typeof readArguments(argv) === 'string')
 }
 
 /** @returns the exit code (spec configuration.md 11.4) */
-async function perform(read: Arguments): Promise<number> {
-  switch (read.mode) {
+async function perform(args: Arguments): Promise<number> {
+  switch (args.mode) {
     case 'help':
       process.stdout.write(USAGE)
       return 0
     case 'version':
       process.stdout.write(`matriarch ${VERSION}\n`)
       return 0
-    case 'validate':
-      return validate(read)
+    case 'validate': {
+      const { validateConfiguration } = await import('../config/validation/validate.ts')
+      return validateConfiguration(args)
+    }
     case 'sample':
-    case 'generate':
-      return generate(read)
+    case 'generate': {
+      const { generateConfiguration } = await import('./generate.ts')
+      return generateConfiguration(args)
+    }
     case 'explain': {
       const { explain } = await import('./explain.ts')
-      return explain(read.configPath)
+      return explain(args.configPath)
     }
     case 'schema': {
       const { configurationSchema } = await import('../config/validation/schema.ts')
@@ -88,22 +93,12 @@ async function perform(read: Arguments): Promise<number> {
       return 0
     }
     case 'run':
-      return run(read)
+      return run(args)
     case 'raft-controller': {
       const { runController } = await import('./raft-controller.ts')
-      return runController(read.configPath)
+      return runController(args.configPath)
     }
   }
-}
-
-async function generate(args: Arguments): Promise<number> {
-  const { generateConfiguration } = await import('./generate.ts')
-  return generateConfiguration(args)
-}
-
-async function validate(args: Arguments): Promise<number> {
-  const { validateConfiguration } = await import('../config/validation/validate.ts')
-  return validateConfiguration(args)
 }
 
 async function run(args: Arguments): Promise<number> {
@@ -124,8 +119,7 @@ async function run(args: Arguments): Promise<number> {
     const { runWitness } = await import('./raft-controller.ts')
     return runWitness(loaded.local.document)
   }
-  // The local file alone is enough for the checks, and names the data directory in which the dynamic configuration is cached.
-  const localOnly = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: hostFacts() })
+  const localOnly = localOnlyConfig(loaded.local)
   if (localOnly.kind === 'broken') return printProblems(localOnly.problems, localOnly.exitCode)
   if (process.getuid?.() === 0) {
     process.stderr.write(AS_ROOT)
@@ -136,8 +130,7 @@ async function run(args: Arguments): Promise<number> {
     process.stderr.write(`matriarch: ${refusal}. Nothing was changed.\n`)
     return 1
   }
-  // A lease guard makes a shorter lease safe, so it lowers the least `ttl`, `loop_wait` and `retry_timeout` that are accepted.
-  const minimumTiming = hasGuard(localOnly.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
+  const minimumTiming = minimumTimingOf(localOnly.config)
   const initial = await initialDynamic(localOnly.config)
   const effective = effectiveConfig({
     local: loaded.local,
@@ -151,16 +144,6 @@ async function run(args: Arguments): Promise<number> {
   return start(effective.config, loaded.local, origin, { minimumTiming, warnings })
 }
 
-/** Returns the dynamic configuration to use until the DCS has been read. It is the cached copy, or else `bootstrap.dcs`. */
-async function initialDynamic(config: Config): Promise<{ dynamic: Config['dynamic']; warnings: readonly Problem[] }> {
-  const cached = await loadCache(config.postgresql.dataDir)
-  if (cached.kind === 'document') return { dynamic: cached.document, warnings: [] }
-  const dynamic = await initialDynamicConfig(config)
-  if (cached.kind === 'none') return { dynamic, warnings: [] }
-  const warning: Problem = { severity: 'error', key: '', message: cached.reason, file: null, line: null }
-  return { dynamic, warnings: [warning] }
-}
-
 async function start(
   config: Config,
   local: LocalConfiguration,
@@ -168,7 +151,7 @@ async function start(
   { minimumTiming, warnings }: { readonly minimumTiming: Timing; readonly warnings: readonly Problem[] },
 ): Promise<number> {
   const assembled = await assemble(config, local, origin, minimumTiming)
-  if (assembled.kind === 'problems') return printProblems(assembled.problems, 1)
+  if (assembled.kind === 'problems') return printProblems(assembled.problems)
   const { agent, log } = assembled
   logProblems(log.log('config'), warnings)
   // A package upgrade sends SIGURG before it kills the agent, so that the agent's absence causes no fast failover.
@@ -184,11 +167,6 @@ async function start(
     return 1
   })
   return (await log.flush()) === 'full' && exit === 0 ? LOG_IS_STUCK : exit
-}
-
-function printProblems(problems: readonly Problem[], exitCode: number): number {
-  for (const problem of problems) process.stderr.write(`${printProblem(problem)}\n`)
-  return exitCode
 }
 
 main(process.argv.slice(2)).catch((error: unknown) => {

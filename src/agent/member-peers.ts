@@ -3,7 +3,7 @@ import { VERSION } from '../cluster/version.ts'
 import type { Config } from '../config/types.ts'
 import type { HeartbeatClient } from '../http/heartbeat-client.ts'
 import { RoundTrips } from '../http/round-trips.ts'
-import { createPeers, type PeersDeps } from '../peers/peers.ts'
+import { HttpPeers, type PeersDeps } from '../peers/peers.ts'
 import { askSiteAgent } from '../peers/site-agents.ts'
 import { aborted } from '../ports/clock.ts'
 import type { Insight } from '../ports/insight.ts'
@@ -13,7 +13,7 @@ import type { Peers } from '../ports/peers.ts'
 /** Calls the other members with the credentials and certificates that are configured now. */
 export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
   readonly roundTrips: RoundTrips
-  #peers: ReturnType<typeof createPeers>
+  #peers: HttpPeers
   readonly #deps: PeersDeps
 
   constructor(config: Config, deps: PeersDeps) {
@@ -54,8 +54,8 @@ export function withOwnRehearsal(peers: Peers, name: string, own: () => NonNulla
   return { ...peers, rehearse }
 }
 
-export function connectPeers({ ctl, restapi, document }: Config, deps: PeersDeps): ReturnType<typeof createPeers> {
-  return createPeers(
+export function connectPeers({ ctl, restapi, document }: Config, deps: PeersDeps): HttpPeers {
+  return new HttpPeers(
     {
       credentials: ctl.authentication ?? restapi.authentication,
       client: ctl,

@@ -6,8 +6,6 @@
 import { parseArgs } from 'node:util'
 import { parseListen } from '../api/server/listen.ts'
 import { RestServer } from '../api/server/rest-server.ts'
-import { MemberProblems, memberProblem } from '../cluster/reports/member-problem.ts'
-import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import { errorText } from '../cluster/text/error-text.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { VERSION } from '../cluster/version.ts'
@@ -20,31 +18,22 @@ import type { Config } from '../config/types.ts'
 import { selectReader } from '../dcs/reader.ts'
 import { measureRoundTrips } from '../http/round-trips.ts'
 import { createLogging } from '../log/logging.ts'
-import { observerRoutes } from '../observe/site.ts'
+import { observerRoutes } from '../observe/routes.ts'
 import { Watch, withPortOffset } from '../observe/watch.ts'
-import type { Checkup } from '../ports/checkup.ts'
 import { withBudget } from '../ports/clock.ts'
-import type { Log } from '../ports/log.ts'
-import type { MemberFile, ObserverPorts, ServerReader } from '../ports/observer.ts'
+import type { MemberFile, ObserverPorts } from '../ports/observer.ts'
 import { serverReader } from '../postgres/monitoring/reader.ts'
-import { readPostmasterFile } from '../postgres/processes/postmaster-file.ts'
-import { processStat } from '../postgres/processes/process-table.ts'
-import { reportWriteLimit } from '../postgres/sessions/write-refusal.ts'
 import { systemClock as clock } from '../system/clock.ts'
 import { systemRandom as random } from '../system/random.ts'
-import { ActivityWatch } from './activity.ts'
 import { hasGuard } from './guard.ts'
-import { HostMeter } from './host.ts'
 import { whyDataVersionIsTooOld } from './installed-postgres.ts'
 import { connectPeers } from './member-peers.ts'
-import { hostFacts } from './settings-source.ts'
-import { checkupDefects } from './tasks/checkup.ts'
-import { Disks } from './tasks/disks.ts'
+import { observedHost } from './observed-host.ts'
+import { hostFacts, localOnlyConfig } from './settings-source.ts'
 import { LostMembers } from './tasks/lost-members.ts'
 
 const PORT_OFFSET = 1000
 const REPORT_MS = 10_000
-const CHECKUP_MS = 120_000
 const NEVER_ABORTED = new AbortController().signal
 
 const USAGE = `usage: matriarch observe [--port PORT] [--report [--json]] configfile
@@ -72,7 +61,7 @@ export async function observe(argv: readonly string[]): Promise<number> {
   }
   const loaded = await loadConfiguration({ path: options.path, env: process.env })
   if (loaded.kind === 'broken') return refuse(loaded.problems.map(printProblem).join('\n'))
-  const initial = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: hostFacts() })
+  const initial = localOnlyConfig(loaded.local)
   if (initial.kind === 'broken') return refuse(initial.problems.map(printProblem).join('\n'))
   const { config } = initial
   // Patroni's Raft has another protocol than ours, so the cluster's keys cannot be read.
@@ -167,8 +156,8 @@ async function serve(initial: Config, local: LocalConfiguration, shared: SharedP
     clock,
     server,
     dcs: { load: reader.load },
-    host: hostPortsOf(() => config, server, log),
-    lost: new LostMembers(),
+    host: observedHost(() => config, server, log),
+    lostMembers: new LostMembers(),
     roundTrips: (members, signal) => measureRoundTrips(members, clock, signal),
     configure(dynamic: JsonObject) {
       const outcome = effectiveConfig({ local, dynamic, previous: null, place: hostFacts() })
@@ -205,52 +194,5 @@ function configFactsOf(config: Config, warnings: readonly string[]): MemberFile 
     journalDir: journal.size > 0 ? journal.dir : null,
     divergedWalDir: divergedWal.maxBytes > 0 ? divergedWal.dir : null,
     warnings,
-  }
-}
-
-/** Builds what the observer reads of this host and its server: disks, activity, problems, and the checkup for `doctor`. */
-function hostPortsOf(config: () => Config, server: ServerReader, log: Log): ObserverPorts['host'] {
-  const problems = new MemberProblems()
-  const disks = new Disks(config, problems)
-  const activity = new ActivityWatch({
-    clock,
-    dataDir: () => config().postgresql.dataDir,
-    postmaster() {
-      const file = readPostmasterFile(config().postgresql.dataDir)
-      return file && processStat(file.pid) ? file.pid : null
-    },
-    sessions: (signal) => server.sessions(signal),
-  })
-  const check = async (settings: ClusterSettings): Promise<Checkup> => {
-    const found = await withBudget(clock, CHECKUP_MS, NEVER_ABORTED, ({ signal }) => server.checkup(signal))
-    const defects = typeof found === 'string' ? null : checkupDefects(found, [])
-    const commits = await server.commitSettings(NEVER_ABORTED)
-    return {
-      // A text in place of the server's report says why there is none.
-      server: typeof found === 'string' || commits ? found : 'it did not tell its commit settings',
-      memory_bytes: new HostMeter().sample(clock.now()).memory?.totalBytes ?? null,
-      is_fenced: config().watchdog.mode === 'required',
-      is_standby_cluster: settings.standbyCluster !== null,
-      repository: null,
-      latent_faults: await server.latentFaults(settings, NEVER_ABORTED),
-      local_commit_sources: commits?.localCommitSources ?? [],
-      problems: [
-        ...problems.list,
-        ...(defects?.libraries ? [memberProblem('library_missing', defects.libraries)] : []),
-        ...(defects?.collations ? [memberProblem('collation_mismatch', defects.collations)] : []),
-      ],
-    }
-  }
-  // Requests that arrive during a checkup share its result.
-  let checking: Promise<Checkup> | null = null
-  return {
-    disks: () => disks.found,
-    activity: () => activity.get(),
-    problems: () => problems.list,
-    checkup: (settings) => (checking ??= check(settings).finally(() => (checking = null))),
-    async examine(seen) {
-      reportWriteLimit({ problems, log }, seen?.writeLimit)
-      problems.report('disk_full', (await disks.measure(clock.now(), null)).problem)
-    },
   }
 }

@@ -2,15 +2,14 @@
 // fast failover, and answers `matriarchctl certificates`. `matriarch raft-controller` is the command that starts one.
 
 import { randomUUID } from 'node:crypto'
-import { isObject, type JsonObject } from '../cluster/text/json.ts'
+import { type JsonObject, sectionOf } from '../cluster/text/json.ts'
 import { readEnvironment } from '../config/environment.ts'
 import { realFiles } from '../config/files.ts'
-import { loadLocal, printProblem } from '../config/local.ts'
+import { loadLocal } from '../config/local.ts'
 import { type Finding, Section } from '../config/sections/section.ts'
 import { EARLY_LOG, logConfig } from '../config/sections/section-log.ts'
 import { storeConfig } from '../config/sections/section-store.ts'
 import { answerCertificates } from '../config/tls/certificate-change.ts'
-import type { Problem } from '../config/types.ts'
 import { parseRaftOptions } from '../dcs/raft/index.ts'
 import { answerAsWitness } from '../dcs/raft/witness-votes.ts'
 import { WitnessVoter } from '../ha/fast-failover/witness-voter.ts'
@@ -18,6 +17,7 @@ import { createLogging } from '../log/logging.ts'
 import { RaftNode } from '../raft/node/node.ts'
 import { systemClock } from '../system/clock.ts'
 import { systemRandom } from '../system/random.ts'
+import { printProblems } from './settings-source.ts'
 import { serviceState } from './systemd.ts'
 
 /** The interval at which the witness checks whether its Raft node has failed. */
@@ -55,7 +55,7 @@ export async function runWitness(document: JsonObject): Promise<number> {
   if (selfAddress === null) return fail('raft.self_addr is missing: a voter needs an address')
 
   const findings: Finding[] = []
-  const section = isObject(document['log']) ? document['log'] : {}
+  const section = sectionOf(document, 'log')
   const config = logConfig(new Section(section, ['log'], findings))
   const fatal = findings.find(({ severity }) => severity === 'fatal')
   if (fatal) return fail(`${fatal.path.join('.')} ${fatal.message}`)
@@ -103,20 +103,15 @@ export async function runWitness(document: JsonObject): Promise<number> {
 async function waitForExit(node: RaftNode, log: { info(text: string): void }, signal: AbortSignal): Promise<number> {
   for (let waitedMs = 0; !signal.aborted; waitedMs += CHECK_MS) {
     if (node.failure !== null) return 1
-    const { joinProgress: arrival } = node
+    const { joinProgress } = node
     if (
-      arrival.kind !== 'arrived' &&
+      joinProgress.kind !== 'arrived' &&
       (waitedMs === FIRST_NOTICE_MS || (waitedMs > 0 && waitedMs % NOTICE_INTERVAL_MS === 0))
     )
-      log.info(`The Raft group is not available yet: ${arrival.reason}`)
+      log.info(`The Raft group is not available yet: ${joinProgress.reason}`)
     await systemClock.sleep(CHECK_MS, signal)
   }
   return 0
-}
-
-function printProblems(problems: readonly Problem[]): number {
-  for (const problem of problems) process.stderr.write(`${printProblem(problem)}\n`)
-  return 1
 }
 
 function fail(text: string): number {

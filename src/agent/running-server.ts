@@ -11,9 +11,6 @@ import { readPostmasterFile } from '../postgres/processes/postmaster-file.ts'
 import { executableOf } from '../postgres/processes/process-table.ts'
 import { SERVER_SETTINGS } from '../postgres/sessions/server-settings.ts'
 
-/** An error for the user about a running server that cannot be queried, or does not reveal a needed fact. */
-export class UnknownServerError extends Error {}
-
 /** PostgreSQL computes the values of the sources `default` and `override` by itself, and will do so again. */
 export const RUNNING_SETTINGS_QUERY = `SELECT name, shown AS value, source IN ('default', 'override') AS automatic FROM ${SERVER_SETTINGS} s ORDER BY name`
 
@@ -37,7 +34,7 @@ export async function readAccessRules(path: string, version: number): Promise<st
   const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
     // This file is optional.
     if (error.code === 'ENOENT' && basename(path) === 'pg_hosts.conf') return ''
-    throw new UnknownServerError(`The rules in ${path} cannot be copied: ${error.message}`)
+    throw new Error(`The rules in ${path} cannot be copied: ${error.message}`)
   })
   const unfolded = version >= 140000 ? text.replace(/\\\r?\n/g, '') : text
   return unfolded
@@ -50,7 +47,7 @@ export function binDirOf(dataDir: string): string {
   const postmaster = readPostmasterFile(dataDir)
   const program = postmaster && executableOf(postmaster.pid)
   if (program) return dirname(program)
-  throw new UnknownServerError(
+  throw new Error(
     `This user sees no postmaster of ${dataDir}, so bin_dir is unknown. Run the command on the server's host, as the owner of that directory`,
   )
 }

@@ -32,7 +32,7 @@ export class SettingsSource {
   #binDirOverride: string | null = null
   #local: LocalConfiguration
   #dynamic: JsonObject
-  readonly #origin: ConfigOrigin
+  readonly origin: ConfigOrigin
   readonly #log: Log
   readonly #problems: MemberProblems
   /** The lowest `ttl`, `loop_wait` and `retry_timeout` that this agent accepts. */
@@ -49,7 +49,7 @@ export class SettingsSource {
     this.configuredBinDir = config.postgresql.binDir
     this.#local = local
     this.#dynamic = config.dynamic
-    this.#origin = origin
+    this.origin = origin
     this.minimumTiming = minimumTiming
     this.#log = log
     this.#problems = problems
@@ -71,12 +71,12 @@ export class SettingsSource {
   /** Reads the local configuration again, as on SIGHUP. Returns whether it is usable and has changed. */
   async reloadLocal(): Promise<boolean> {
     // A configuration from environment variables alone cannot change, unless it names files with secrets.
-    if (this.#origin.path === null && !this.#local.secrets?.files.size) return false
-    const loaded = await loadConfiguration({ path: this.#origin.path, env: this.#origin.environment })
+    if (this.origin.path === null && !this.#local.secrets?.files.size) return false
+    const loaded = await loadConfiguration({ path: this.origin.path, env: this.origin.environment })
     if (loaded.kind === 'broken') {
       for (const problem of loaded.problems) this.#log.error(printProblem(problem))
       this.#log.error(
-        `${this.#origin.path ?? 'The configuration'} has errors, so the previous configuration stays in force. Correct it and reload again`,
+        `${this.origin.path ?? 'The configuration'} has errors, so the previous configuration stays in force. Correct it and reload again`,
       )
       return false
     }
@@ -124,6 +124,11 @@ export class SettingsSource {
   }
 }
 
+/** The configuration without the dynamic settings. It says where the DCS and the data directory are, from which those can be read. */
+export function localOnlyConfig(local: LocalConfiguration): ReturnType<typeof effectiveConfig> {
+  return effectiveConfig({ local, dynamic: {}, previous: null, place: hostFacts() })
+}
+
 export function hostFacts(): Place {
   return { cwd: process.cwd(), home: homeDirectory(), memoryBytes: usableMemoryBytes() }
 }
@@ -131,4 +136,10 @@ export function hostFacts(): Place {
 /** Logs each finding at its own severity. `error` means that a configured value is not applied. */
 export function logProblems(log: Log, problems: readonly Problem[]): void {
   for (const problem of problems) log[problem.severity](printProblem(problem))
+}
+
+/** For a program that has no log yet. Returns the exit code. */
+export function printProblems(problems: readonly Problem[], exitCode = 1): number {
+  for (const problem of problems) process.stderr.write(`${printProblem(problem)}\n`)
+  return exitCode
 }

@@ -57,7 +57,7 @@ export class StoreServers {
   /** Spells a server's host as the member on it does, because one of them may use a name and the other an address. */
   async #matchingMemberHost(hosts: readonly string[]): Promise<string> {
     const published = [...new Set(this.#deps.members().flatMap(hostsOfMember))]
-    // `isOnEveryHost` is true of a name such as `localhost`, which identifies no host.
+    // A name such as `localhost` identifies no host.
     const same = hosts.find((host) => published.includes(host) && !isOnEveryHost(host))
     if (same !== undefined) return same
     const [serverAliases, memberAliases] = await withBudget(

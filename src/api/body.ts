@@ -1,5 +1,7 @@
 import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import type { Call, Handler } from './call.ts'
 import type { RequestBody } from './request.ts'
+import { type ApiResponse, errorPage } from './response.ts'
 
 export type BodyMode = 'required' | 'optional'
 
@@ -7,6 +9,19 @@ export type ParsedBody =
   | { readonly kind: 'object'; readonly object: JsonObject }
   /** The client gets an error page with this status. */
   | { readonly kind: 'bad'; readonly status: 400 | 411 | 413; readonly because: string }
+
+/** A handler that gets the body as a JSON object. Any other body is logged, and answered with an error page. */
+export function withBody(
+  mode: BodyMode,
+  handler: (body: JsonObject, call: Call) => ApiResponse | Promise<ApiResponse>,
+): Handler {
+  return (request, call) => {
+    const body = parseBody(request.body, mode)
+    if (body.kind === 'object') return handler(body.object, call)
+    call.log.info(`Bad request: ${body.because}`)
+    return errorPage(body.status)
+  }
+}
 
 /** Parses a body into a JSON object, by the rules of spec rest-api.md 2.5. A missing optional body counts as an empty object. */
 export function parseBody(body: RequestBody, mode: BodyMode): ParsedBody {

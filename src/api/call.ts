@@ -1,8 +1,7 @@
 import type { ClusterView } from '../cluster/keys/view.ts'
 import { type ClusterSettings, clusterSettings } from '../cluster/settings/settings.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
-import { later } from '../cluster/time.ts'
-import type { Budget, Clock } from '../ports/clock.ts'
+import { type Budget, type Clock, withBudget } from '../ports/clock.ts'
 import type { AgentControl, MemberStatus, ReadingControl } from '../ports/control.ts'
 import type { Log } from '../ports/log.ts'
 import { shownReport } from './access/shown.ts'
@@ -78,33 +77,21 @@ export async function forCaller(call: ReadingCall, report: JsonObject): Promise<
 }
 
 /** Runs `work` with a budget of `limitMs`, which also ends when the client is gone. */
-export async function withRequestBudget<T>(
+export function withRequestBudget<T>(
   call: ReadingCall,
   limitMs: number,
   work: (budget: Budget) => Promise<T>,
 ): Promise<T> {
-  const deadline = later(call.clock.now(), limitMs)
-  const { signal, done } = call.clock.deadline(deadline, call.signal)
-  try {
-    return await work({ deadline, signal })
-  } finally {
-    done()
-  }
+  return withBudget(call.clock, limitMs, call.signal, work)
 }
 
 /** Works like `withRequestBudget`, but the work goes on when the client is gone. */
-export async function withDetachedBudget<T>(
+export function withDetachedBudget<T>(
   call: ReadingCall,
   limitMs: number,
   work: (budget: Budget) => Promise<T>,
 ): Promise<T> {
-  const deadline = later(call.clock.now(), limitMs)
-  const { signal, done } = call.clock.deadline(deadline)
-  try {
-    return await work({ deadline, signal })
-  } finally {
-    done()
-  }
+  return withBudget(call.clock, limitMs, new AbortController().signal, work)
 }
 
 /** Reads the cluster from the DCS now. It returns `null` if the DCS does not answer within `retry_timeout`. */

@@ -53,32 +53,12 @@ export function parseTarget(target: string): Target {
   return {
     path,
     segment: slash < 0 ? path.slice(1) : path.slice(1, slash),
-    query: mark < 0 ? NO_QUERY : parseQuery(withoutFragment.slice(mark + 1)),
+    query: mark < 0 ? NO_QUERY : parseQuery(withoutFragment.slice(mark)),
   }
 }
 
-function parseQuery(text: string): ReadonlyMap<string, string> {
+function parseQuery(search: string): ReadonlyMap<string, string> {
   const query = new Map<string, string>()
-  for (const pair of text.split('&')) {
-    const equals = pair.indexOf('=')
-    if (equals < 0) continue
-    const name = decode(pair.slice(0, equals))
-    const value = decode(pair.slice(equals + 1))
-    if (value !== '' && !query.has(name)) query.set(name, value)
-  }
+  for (const [name, value] of new URLSearchParams(search)) if (value !== '' && !query.has(name)) query.set(name, value)
   return query
-}
-
-/** Decodes percent escapes and `+`. Bytes that are not UTF-8 become replacement characters instead of an error. */
-function decode(text: string): string {
-  const spaced = text.replaceAll('+', ' ')
-  if (!spaced.includes('%')) return spaced
-  try {
-    return decodeURIComponent(spaced)
-  } catch {
-    const bytes = spaced.replaceAll(/%([0-9a-f]{2})/gi, (_, hex: string) =>
-      String.fromCharCode(Number.parseInt(hex, 16)),
-    )
-    return Buffer.from(bytes, 'latin1').toString('utf8')
-  }
 }

@@ -5,10 +5,9 @@ import { spacedJson } from './spaced-json.ts'
 export type ApiResponse = {
   readonly status: number
   /**
-   * Selects the headers. `bare` answers carry none. `page` answers (HTML error pages) carry none of the configured headers, and end the connection
-   * (spec rest-api.md 2.4).
+   * Selects the headers. `bare` answers carry none. Error pages carry none of the configured headers, and end the connection (spec rest-api.md 2.4).
    */
-  readonly shape: 'bare' | 'text' | 'json' | 'metrics' | 'page' | 'yaml' | 'dashboard' | 'lines'
+  readonly shape: 'bare' | 'text' | 'json' | 'metrics' | 'error page' | 'yaml' | 'dashboard' | 'lines'
   readonly body: string | Buffer
   /** With the shape `lines`, this follows the body piece by piece. It is read only as fast as the client reads. */
   readonly more?: AsyncIterable<string>
@@ -73,7 +72,7 @@ export function errorPage(status: number, message?: string): ApiResponse {
     </body>
 </html>
 `
-  return { status, shape: 'page', body, reason: message ?? reason }
+  return { status, shape: 'error page', body, reason: message ?? reason }
 }
 
 /** Clients recognize an unknown path or method by the words in this page (spec rest-api.md 2.3, 14.3). */

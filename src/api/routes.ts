@@ -4,8 +4,6 @@ import { dashboardAction as actOnMember, dashboard } from './dashboard/endpoints
 import {
   bootstrap,
   cancelRestart,
-  endFailsafe,
-  grantFailsafe,
   reinitialize,
   reload,
   restart,
@@ -16,12 +14,12 @@ import { activity } from './endpoints/activity-endpoint.ts'
 import { backupStorage, tryBackupStorage } from './endpoints/backup-storage-endpoint.ts'
 import { backups, beginBackup } from './endpoints/backups-endpoint.ts'
 import { certificates, changeCertificates } from './endpoints/certificates-endpoint.ts'
-import { checkup } from './endpoints/checkup-endpoint.ts'
+import { checkup, probe, rehearse } from './endpoints/checks.ts'
 import { workerEvent } from './endpoints/citus-endpoint.ts'
 import { patchConfig, readConfig, replaceConfig } from './endpoints/config-endpoint.ts'
+import { endFailsafe, grantFailsafe } from './endpoints/failsafe-endpoint.ts'
 import { journal } from './endpoints/journal-page.ts'
 import { peerLease } from './endpoints/peer-lease-endpoint.ts'
-import { probe } from './endpoints/probe-endpoint.ts'
 import {
   cluster,
   description,
@@ -33,7 +31,6 @@ import {
   ready,
   status,
 } from './endpoints/reading.ts'
-import { rehearse } from './endpoints/rehearsal.ts'
 import { checkRejoin } from './endpoints/rejoin-endpoint.ts'
 import { routing, routingAnswer, routingStatus } from './endpoints/routing-endpoint.ts'
 import { cancelSwitchover, failover, switchover } from './endpoints/switchover.ts'
@@ -61,7 +58,7 @@ export interface Route<Control extends ReadingControl = AgentControl> {
 }
 
 /** `matriarch observe` serves these paths in place of `ROUTES`, and only for GET, HEAD and OPTIONS. */
-export interface ReadOnlySite {
+export interface ObserverRoutes {
   readonly reader: ReadingControl
   readonly routes: ReadonlyMap<string, Route<ReadingControl>>
 }

@@ -61,8 +61,7 @@ export class NodeKeeper implements CoordinatorApi {
     if (this.#isOutdated(group, readNumber)) return
     const view = read.kind === 'done' ? read.value.get(group) : undefined
     const isLeader = view !== undefined && lockOwner(view) === leader
-    // The rows that `pg_dist_node` should have for this group. With `leaves`, its primary is about to be demoted.
-    const nodes = isLeader ? wantedNodes(view, { leaves: type === 'before_demote' }) : null
+    const nodes = isLeader ? wantedNodes(view, { isDemoting: type === 'before_demote' }) : null
     if (!nodes) {
       const because = read.kind === 'done' ? 'the DCS does not show it as the leader' : read.reason
       return log.info(`Discarding event ${type} of ${leader} in group ${group}: ${because}`)
@@ -121,7 +120,7 @@ export class NodeKeeper implements CoordinatorApi {
       for (const [group, view] of read.value) {
         if (this.#isOutdated(group, readNumber)) continue
         const { state, role } = leaderMember(view)?.data ?? {}
-        const nodes = state === 'running' && role === 'primary' ? wantedNodes(view, { leaves: false }) : null
+        const nodes = state === 'running' && role === 'primary' ? wantedNodes(view, { isDemoting: false }) : null
         if (nodes)
           work.queueIfNeeded({
             group,

@@ -16,9 +16,9 @@ test('postgres 10.4 the wanted rows of pg_dist_node for a group are its leader a
     d: { tags: { noloadbalance: true } },
   }
   const replica = { host: '::1', port: 5433, role: 'secondary' }
-  assert.deepEqual(wantedNodes(groupOf('A', members), { leaves: false }), [at('a', 'primary'), replica])
-  assert.deepEqual(wantedNodes(groupOf('A', members), { leaves: true }), [at('a-demoted', 'primary'), replica])
-  assert.equal(wantedNodes(groupOf('x', members), { leaves: false }), null)
+  assert.deepEqual(wantedNodes(groupOf('A', members), { isDemoting: false }), [at('a', 'primary'), replica])
+  assert.deepEqual(wantedNodes(groupOf('A', members), { isDemoting: true }), [at('a-demoted', 'primary'), replica])
+  assert.equal(wantedNodes(groupOf('x', members), { isDemoting: false }), null)
 })
 
 const move = (id: number, host: string): NodeChange => ({ kind: 'move', id, host, port: 5432 })

@@ -11,15 +11,17 @@ import type { Node, NodeChange, NodeRow, NodeStep } from '../ports/citus.ts'
 const DEMOTED = '-demoted'
 
 /**
- * Lists the nodes that a group is to have in `pg_dist_node`: its leader as primary, and the replicas that readers may use. `leaves` means that
- * the leader is about to stop being primary.
+ * Lists the nodes that a group is to have in `pg_dist_node`: its leader as primary, and the replicas that readers may use.
  * @returns `null` if the group has no leader, or the leader's address is not known
  */
-export function wantedNodes(view: ClusterView, { leaves }: { readonly leaves: boolean }): readonly Node[] | null {
+export function wantedNodes(
+  view: ClusterView,
+  { isDemoting }: { readonly isDemoting: boolean },
+): readonly Node[] | null {
   const leader = leaderMember(view)
   const at = leader && memberAddress(leader)
   if (!at || at.host === null || at.port === null) return null
-  const primary: Node = { host: leaves ? at.host + DEMOTED : at.host, port: at.port, role: 'primary' }
+  const primary: Node = { host: isDemoting ? at.host + DEMOTED : at.host, port: at.port, role: 'primary' }
   const replicas = view.members.flatMap((member): readonly Node[] => {
     const { state, tags } = member.data
     const { host, port } = memberAddress(member)

@@ -66,14 +66,14 @@ function statusOf({ ports, view, viewAt, settings, dynamic }: Watch): MemberStat
 
 /** The queries behind `status` and the dashboard, answered from what the observer has read. It has no lease and does no work of its own. */
 function insightOf(watch: Watch): Insight {
-  const { clock, host, server, lost, get } = watch.ports
+  const { clock, host, server, lostMembers, get } = watch.ports
   const cluster = () => ({ view: watch.view ?? EMPTY_VIEW, settings: watch.settings })
   const dcsReadMsAgo = (): number => elapsedMs(watch.viewAt, clock.now())
   return {
     view: () => watch.view,
     storeHeardMsAgo: dcsReadMsAgo,
     isStoreSilent: () => dcsReadMsAgo() > DCS_GAP_MS,
-    lostMembers: () => lost.list(clock.now(), watch.settings),
+    lostMembers: () => lostMembers.list(clock.now(), watch.settings),
     leaseLeftMs: () => 0,
     isServerSuspended: () => false,
     disks: host.disks,

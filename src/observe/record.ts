@@ -84,11 +84,11 @@ interface LeaderTerm {
   /** A switchover or failover request was due. */
   isRequested: boolean
   /** The last heartbeat from this leader's observer. */
-  beat: { readonly at: Instant; readonly run: string } | null
+  lastHeartbeat: { readonly at: Instant; readonly run: string } | null
   /** The leader's host has refused the connection for the next heartbeat. So the host is up, and only its observer has ended. */
   hasObserverEnded: boolean
   /** Since when the leader's PostgreSQL was down, and when a heartbeat last said so. */
-  down: { readonly since: Instant; readonly seenAt: Instant } | null
+  serverDown: { readonly since: Instant; readonly seenAt: Instant } | null
   /** Why the term ended. This is judged when the lock disappears, before the old leader can come back. */
   ending: Ending | null
 }
@@ -137,7 +137,7 @@ export class Recorder {
     if (owner === null) return
     if (term?.ending && this.#changes.push({ from: term.leader, to: owner, ...term.ending, at }) > CHANGES_MAX)
       this.#changes.shift()
-    const unheard = { beat: null, hasObserverEnded: false, down: null, ending: null }
+    const unheard = { lastHeartbeat: null, hasObserverEnded: false, serverDown: null, ending: null }
     this.#term = { leader: owner, lockSeenAt: at, isRequested: false, ...unheard }
   }
 
@@ -147,13 +147,13 @@ export class Recorder {
     if (term?.leader !== from) return
     if (answer === 'refused') {
       // Only a refusal soon after the last heartbeat counts. A later one may come from a host that was lost and has booted again.
-      if (term.beat && elapsedMs(term.beat.at, now) < 2 * STOPPED_MS) term.hasObserverEnded = true
+      if (term.lastHeartbeat && elapsedMs(term.lastHeartbeat.at, now) < 2 * STOPPED_MS) term.hasObserverEnded = true
       return
     }
-    if (term.beat?.run === answer.run) this.#silences.record(term.beat.at, now)
-    term.beat = { at: now, run: answer.run }
+    if (term.lastHeartbeat?.run === answer.run) this.#silences.record(term.lastHeartbeat.at, now)
+    term.lastHeartbeat = { at: now, run: answer.run }
     term.hasObserverEnded = false
-    if (answer.serverDownMs !== null) term.down = { since: later(now, -answer.serverDownMs), seenAt: now }
+    if (answer.serverDownMs !== null) term.serverDown = { since: later(now, -answer.serverDownMs), seenAt: now }
   }
 
   measured(now: Instant): Measured {
@@ -179,19 +179,20 @@ function isRequestDue(view: ClusterView, wallMs: number): boolean {
 
 /** Judges why a leader has lost the lock, and how much sooner an agent would have failed over. */
 function endingOf(term: LeaderTerm, settings: ClusterSettings, now: Instant): Ending {
-  const { beat, down, lockSeenAt } = term
+  const { lastHeartbeat, serverDown, lockSeenAt } = term
   const verdict = (cause: Cause, ms: number | null): Ending => ({ cause, headStartMs: settings.paused ? null : ms })
   // How long the lock outlasted the last heartbeat. It is infinite, and so proves no lost host, if none arrived or only the leader's observer has
   // ended.
-  const silentMs = beat && !term.hasObserverEnded ? elapsedMs(beat.at, lockSeenAt) : Number.POSITIVE_INFINITY
+  const silentMs =
+    lastHeartbeat && !term.hasObserverEnded ? elapsedMs(lastHeartbeat.at, lockSeenAt) : Number.POSITIVE_INFINITY
   // The lock of a lost host expires after `ttl`, or somewhat later if the DCS servers elect a leader of their own meanwhile. So a silence of up to
   // twice `ttl` counts as a lost host.
   if (silentMs > STOPPED_MS && silentMs <= 2 * settings.ttlMs) return verdict('silent', silentMs)
   if (term.isRequested) return verdict('requested', null)
   if (silentMs > STOPPED_MS || elapsedMs(lockSeenAt, now) > DCS_GAP_MS) return verdict('unobserved', null)
   // Heartbeats arrived for as long as the lock was seen. They show whether PostgreSQL was down at that time.
-  if (!down || elapsedMs(down.seenAt, lockSeenAt) > STOPPED_MS) return verdict('other', null)
-  const downMs = Math.max(0, elapsedMs(down.since, lockSeenAt))
+  if (!serverDown || elapsedMs(serverDown.seenAt, lockSeenAt) > STOPPED_MS) return verdict('other', null)
+  const downMs = Math.max(0, elapsedMs(serverDown.since, lockSeenAt))
   // An agent would fail over sooner only with `primary_start_timeout` 0. Otherwise it restarts the server, as Patroni does. No gain is claimed
   // either if the lock outlasted the crash by more than a cycle: Patroni was not working then, and whatever stopped it might have stopped an
   // agent too.

@@ -48,7 +48,7 @@ function testimony(phases: readonly Phase[], dynamic: JsonObject = {}): Observer
 
 function report(...said: readonly (ObserverMeasurements | string)[]): Report {
   const observers = new Map(said.map((one, i) => [`n${i + 2}`, one]))
-  return reportOf({ scope: 'orders', teller: 'n2', wallMs: 1e12, dynamic: {}, observers, cluster: null })
+  return reportOf({ scope: 'orders', reportedBy: 'n2', wallMs: 1e12, dynamic: {}, observers, cluster: null })
 }
 
 const gains = ({ leader_changes }: Report): unknown =>

@@ -2,12 +2,14 @@
  * Combines the measurements of all observers (`matriarch observe`, one beside each Patroni) into one report: which `fast_failover_timeout` would
  * be safe, how much sooner each failover could have begun, and what a migration would risk.
  */
+
 import { peerLeaseTimeout, SETTINGS } from '../cluster/settings/setting-table.ts'
 import { smallestSafeTimeoutMs } from '../cluster/silences.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import { sharedFaults } from '../diagnostics/doctor/latent-faults.ts'
 import { differences, type MigrationFacts, migrationObstacles } from '../diagnostics/migration.ts'
-import type { LatentFault } from '../ports/checkup.ts'
+import { LatentFault } from '../ports/checkup.ts'
 import { CAUSES, type Cause, type LeaderChange, type Measured } from './record.ts'
 
 /** Observers notice the same change of leader within this time of each other. */
@@ -15,25 +17,27 @@ const SAME_CHANGE_MS = 10_000
 /** The report lists this many of the longest heartbeat silences. */
 const SILENCES_SHOWN = 5
 
-/** This is one observer's answer to `GET /report/member`. */
-export type ObserverMeasurements = Measured & {
-  /** The observer's own problems, which the report lists as `problems`. */
-  readonly troubles: readonly string[]
-  /** What an agent would do differently from Patroni with this member's configuration. */
-  readonly migration: readonly string[]
-  /** Why fast failover could not be used while this member leads. */
-  readonly obstacle: string | null
-  /**
-   * Faults that would show only at the first start of an agent, or at a change of leader. It is `null` if the observer has not checked yet, or is of
-   * an earlier release.
-   */
-  readonly latent_faults: readonly LatentFault[] | null
-}
+/** What an observer reports beside its measurements. */
+export const Findings = s.lazy(() => {
+  const texts = s.or(s.atMost(1000, s.goodItems(s.line(1000))), [])
+  return s.object({
+    /** The observer's own problems, which the report lists as `problems`. */
+    troubles: texts,
+    /** What an agent would do differently from Patroni with this member's configuration. */
+    migration: texts,
+    /** Why fast failover could not be used while this member leads. */
+    obstacle: s.orNull(s.line(1000, s.nonEmptyText)),
+    /** Faults that would show only at the first start of an agent, or at a change of leader. It is `null` if the observer has not checked yet. */
+    latent_faults: s.orNull(s.atMost(1000, s.goodItems(LatentFault))),
+  })
+})
+
+/** One observer's answer to `GET /report/member`. */
+export type ObserverMeasurements = Measured & s.Output<typeof Findings>
 
 export interface ReportFacts {
   readonly scope: string
-  /** The member whose observer makes this report. */
-  readonly teller: string
+  readonly reportedBy: string
   readonly wallMs: number
   /** The cluster's dynamic configuration. */
   readonly dynamic: JsonObject
@@ -112,7 +116,7 @@ const NOT_CHECKED: LatentFault = {
 const seconds = (ms: number): number => Math.round(Math.max(0, ms) / 100) / 10
 
 export function reportOf(facts: ReportFacts): Report {
-  const { scope, teller, wallMs, cluster } = facts
+  const { scope, reportedBy, wallMs, cluster } = facts
   const all = [...facts.observers].sort(([a], [b]) => (a < b ? -1 : 1))
   const answers: Answers = all.flatMap(([member, measured]) =>
     typeof measured === 'string' ? [] : [[member, measured] as const],
@@ -133,7 +137,7 @@ export function reportOf(facts: ReportFacts): Report {
   return {
     scope,
     at: isoTimeAgo(0),
-    reported_by: teller,
+    reported_by: reportedBy,
     observers: answers.map(([member, measured]) => ({
       member,
       running_seconds: seconds(measured.runningMs),

@@ -56,8 +56,8 @@ export class Watch {
    * configuration and an answer of PostgreSQL.
    */
   latentFaults: readonly LatentFault[] | null = null
-  /** Maps each source that currently fails to its error. */
-  readonly troubles = new Map<string, string>([['DCS', 'it has not answered yet']])
+  /** The error of each. */
+  readonly failingSources = new Map<string, string>([['DCS', 'it has not answered yet']])
   /** From this host to the other members. They are measured only if the cluster would get the default replication. */
   roundTrips: Readonly<Record<string, number>> = {}
   #measuredAt: Instant = LONG_AGO
@@ -100,22 +100,22 @@ export class Watch {
     }
   }
 
-  #setTrouble(what: string, trouble: string | null, signal: AbortSignal): void {
+  #setError(source: string, error: string | null, signal: AbortSignal): void {
     const { log } = this.ports
     if (signal.aborted) return
-    if (trouble === null) {
-      if (this.troubles.delete(what)) log.info(`${what}: available`)
+    if (error === null) {
+      if (this.failingSources.delete(source)) log.info(`${source}: available`)
       return
     }
-    if (this.troubles.get(what) !== trouble) log.warning(`${what}: ${trouble}`)
-    this.troubles.set(what, trouble)
+    if (this.failingSources.get(source) !== error) log.warning(`${source}: ${error}`)
+    this.failingSources.set(source, error)
   }
 
   async #readDcs(signal: AbortSignal): Promise<void> {
-    const { clock, dcs, lost, log, portOffset } = this.ports
+    const { clock, dcs, lostMembers, log, portOffset } = this.ports
     const at = clock.now()
     const read = await withBudget(clock, READ_LIMIT_MS, signal, (budget) => dcs.load(budget))
-    this.#setTrouble('DCS', read.kind === 'done' ? null : read.reason, signal)
+    this.#setError('DCS', read.kind === 'done' ? null : read.reason, signal)
     if (read.kind !== 'done') return
     const { config, members } = read.value
     if (config?.valid && config.version !== this.view?.config?.version) {
@@ -131,8 +131,7 @@ export class Watch {
       }),
     }
     this.viewAt = at
-    // `lost` remembers the members whose keys vanish, so that the observer of a lost leader can still be asked.
-    lost.note(this.view, at)
+    lostMembers.note(this.view, at)
     const before = this.recorder.leader
     this.recorder.recordView(this.view, this.settings, at, clock.wallMs())
     if (this.recorder.leader !== before) log.info(`The leader is ${this.recorder.leader}`)
@@ -143,13 +142,14 @@ export class Watch {
    * them, so that no incoming request changes the state of an observer.
    */
   async #exchangeHeartbeat(signal: AbortSignal): Promise<void> {
-    const { clock, name, scope, lost } = this.ports
+    const { clock, name, scope, lostMembers } = this.ports
     const { leader } = this.recorder
-    if (leader === null || leader === name || !this.view) return this.#setTrouble('Heartbeats', null, signal)
+    if (leader === null || leader === name || !this.view) return this.#setError('Heartbeats', null, signal)
+    // The observer of a leader whose key has expired is still asked.
     const apiUrl =
       memberNamed(this.view, leader)?.data.apiUrl ??
-      lost.list(clock.now(), this.settings).find((one) => one.name === leader)?.apiUrl
-    if (!apiUrl) return this.#setTrouble('Heartbeats', `${leader} has no REST address in the DCS`, signal)
+      lostMembers.list(clock.now(), this.settings).find((one) => one.name === leader)?.apiUrl
+    if (!apiUrl) return this.#setError('Heartbeats', `${leader} has no REST address in the DCS`, signal)
     const reply = await withBudget(clock, HEARTBEAT_LIMIT_MS, signal, (budget) =>
       this.ports.get(apiUrl, { endpoint: 'heartbeat', needsCredentials: true }, budget),
     )
@@ -159,13 +159,13 @@ export class Watch {
     const heartbeat = isLeaders && s.read(Heartbeat, answer)
     if (heartbeat) {
       this.recorder.recordHeartbeat(leader, heartbeat, clock.now())
-      return this.#setTrouble('Heartbeats', null, signal)
+      return this.#setError('Heartbeats', null, signal)
     }
     const reason = reply.kind === 'silent' ? reply.reason : `HTTP ${reply.status}`
     // The leader's host has responded, so this is recorded as an absent observer and not as a silent network.
     if (reply.kind === 'answered' || reason.includes('ECONNREFUSED'))
       this.recorder.recordHeartbeat(leader, 'refused', clock.now())
-    this.#setTrouble('Heartbeats', `none from the observer of ${leader} (${reason})`, signal)
+    this.#setError('Heartbeats', `none from the observer of ${leader} (${reason})`, signal)
   }
 
   /**
@@ -177,7 +177,7 @@ export class Watch {
     if (elapsedMs(this.#loginRefusedAt, clock.now()) < this.settings.loopWaitMs) return
     const failure = await server.connect(signal)
     this.#serverDownAt = failure?.isDown ? (this.#serverDownAt ?? clock.now()) : null
-    if (failure) this.#setTrouble('PostgreSQL', failure.reason, signal)
+    if (failure) this.#setError('PostgreSQL', failure.reason, signal)
     // Logins are retried only after `loop_wait`, because each refused one is a line in the server's log.
     if (failure && !failure.isDown) this.#loginRefusedAt = clock.now()
   }
@@ -198,7 +198,7 @@ export class Watch {
     if (elapsedMs(this.#examinedAt, clock.now()) < loopWaitMs) return
     this.#examinedAt = clock.now()
     const outcome = await server.observeNow(signal)
-    this.#setTrouble('PostgreSQL', outcome.kind === 'observed' ? null : outcome.reason, signal)
+    this.#setError('PostgreSQL', outcome.kind === 'observed' ? null : outcome.reason, signal)
     const seen = outcome.kind === 'observed' ? outcome.observation : null
     if (seen) {
       this.#loginRefusedAt = LONG_AGO

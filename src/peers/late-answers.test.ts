@@ -6,13 +6,13 @@ import { type TestContext, test } from 'node:test'
 import { ManualClock } from '../../test/support/manual-clock.ts'
 import { LogBook } from '../../test/support/real.ts'
 import { budgetOf } from '../ports/clock.ts'
-import { createPeers } from './peers.ts'
+import { HttpPeers } from './peers.ts'
 
 /** Lets the limit of one request expire while the server holds it. */
 async function afterExpiry(t: TestContext) {
   const clock = new ManualClock()
   const client = { certfile: null, keyfile: null, keyfilePassword: null }
-  const peers = createPeers(
+  const peers = new HttpPeers(
     { credentials: null, client, cacert: null, userAgent: 'test' },
     { clock, log: new LogBook() },
   )

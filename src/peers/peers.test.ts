@@ -8,7 +8,7 @@ import { LogBook, systemClock } from '../../test/support/real.ts'
 import { later } from '../cluster/time.ts'
 import { lsn } from '../cluster/wal/lsn.ts'
 import type { Budget } from '../ports/clock.ts'
-import { createPeers } from './peers.ts'
+import { HttpPeers } from './peers.ts'
 import { readPeerStatus } from './status.ts'
 
 const cleanups: (() => void)[] = []
@@ -19,7 +19,7 @@ afterEach(() => {
 function setUp(credentials: { username: string; password: string } | null = null) {
   const log = new LogBook()
   const files = { certfile: null, keyfile: null, keyfilePassword: null }
-  const peers = createPeers(
+  const peers = new HttpPeers(
     { credentials, client: files, cacert: null, userAgent: 'Patroni/5' },
     { clock: systemClock, log },
   )
@@ -317,7 +317,7 @@ test('if ctl.cacert is set, no request is sent to a member whose certificate is 
     [authority.selfSigned('other'), 'unreachable'],
   ] as const) {
     const options = { credentials: null, client, cacert, mustVerify: true, userAgent: 'Patroni/5' }
-    const peers = createPeers(options, { clock: systemClock, log: new LogBook() })
+    const peers = new HttpPeers(options, { clock: systemClock, log: new LogBook() })
     cleanups.push(() => peers.close())
     assert.equal((await peers.statuses([{ name: 'b', apiUrl }], within(5000)))[0]?.kind, kind)
   }

@@ -2,9 +2,12 @@
  * The HTTP client with which an agent calls the REST API of the other members: for their status in an election, for failsafe checks, probes and trial
  * logins, and for the heartbeats of fast failover.
  */
+
+import * as v from 'valibot'
 import { addressRemedy, whyFromWrongMember } from '../cluster/reports/answerer.ts'
 import { parseLogins, type RehearsedLogin } from '../cluster/reports/rehearsal.ts'
-import { isObject, parseJson, printJson } from '../cluster/text/json.ts'
+import { parseJson, printJson } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import { parseLsn } from '../cluster/wal/lsn.ts'
 import type { Credentials, TlsFiles } from '../config/types.ts'
 import {
@@ -32,7 +35,7 @@ import {
   type ProbeAnswer,
   type ProbeQuestion,
 } from '../ports/peers.ts'
-import { readPeerStatus } from './status.ts'
+import { peerStatusOf } from './status.ts'
 
 /** How this member calls the REST servers of the others (spec rest-api.md 14.1). */
 export interface PeersOptions {
@@ -59,11 +62,9 @@ const LINGER_MS = 2000
 const LIVENESS_RETRIES = 3
 const FAILSAFE_RETRIES = 1
 
-export function createPeers(options: PeersOptions, deps: PeersDeps): HttpPeers {
-  return new HttpPeers(options, deps)
-}
+const ProbeReply = s.lazy(() => s.object({ result: v.picklist(PROBE_ANSWERS) }))
 
-class HttpPeers implements Peers, Pick<Insight, 'ask'> {
+export class HttpPeers implements Peers, Pick<Insight, 'ask'> {
   readonly #http: HttpClient
   readonly #heartbeats: HeartbeatClient
   readonly #clock: Clock
@@ -112,16 +113,15 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
     )
     if (reply.kind === 'silent') return 'pending'
     // The body is checked, because Patroni does not know `/probe` and answers it as a health check.
-    const document = parseJson(reply.body)
-    return PROBE_ANSWERS.find((known) => isObject(document) && document['result'] === known) ?? 'unavailable'
+    return s.read(ProbeReply, parseJson(reply.body))?.result ?? 'unavailable'
   }
 
   /** Has a member try a replication login to `upstream`. Returns `null` if it reports no result. */
   async rehearse({ apiUrl }: PeerAddress, upstream: string, budget: Budget): Promise<RehearsedLogin | null> {
     const endpoint = `rehearsal?member=${encodeURIComponent(upstream)}`
     const reply = await this.ask(apiUrl, { method: 'POST', endpoint }, budget)
-    const parsed = reply.kind === 'answered' && reply.status === 200 ? parseJson(reply.body) : null
-    const logins = isObject(parsed) ? parseLogins(parsed['replication_logins']) : null
+    if (reply.kind !== 'answered' || reply.status !== 200) return null
+    const logins = parseLogins(s.read(s.jsonObject, parseJson(reply.body))?.['replication_logins'])
     return logins?.find(({ member }) => member === upstream) ?? null
   }
 
@@ -169,9 +169,10 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
       return { kind: 'unreachable', name }
     }
     log?.info(`Got response from ${name} ${apiUrl}: ${answer.body}`)
-    const wrong = whyFromWrongMember(name, parseJson(answer.body))
+    const document = parseJson(answer.body)
+    const wrong = whyFromWrongMember(name, document)
     if (wrong !== null) log?.warning(`${name} cannot be asked: ${wrong}. ${addressRemedy(name)}`)
-    return readPeerStatus(name, answer.body)
+    return peerStatusOf(name, document)
   }
 
   async #askFailsafe({ name, apiUrl }: PeerAddress, body: FailsafeBody, budget: Budget): Promise<FailsafeAnswer> {

@@ -219,8 +219,6 @@ export interface AgentControl {
    * @returns false if this member stays bound by a consent that the message does not cover
    */
   receiveFailsafeRelease(release: FailsafeRelease): boolean
-  /** Ends the agent as SIGTERM does. */
-  terminate(): void
 }
 
 /** These methods change neither the cluster nor a server. `matriarch observe` gets no others. */

@@ -41,7 +41,7 @@ export interface ObserverPorts {
   /** Milliseconds from this host to each member's PostgreSQL port, by a TCP handshake. */
   roundTrips(members: readonly Member[], signal: AbortSignal): Promise<Readonly<Record<string, number>>>
   /** Remembers the members whose member key has expired. */
-  readonly lost: {
+  readonly lostMembers: {
     note(view: ClusterView, now: Instant): void
     list(now: Instant, settings: ClusterSettings): readonly LostMember[]
   }

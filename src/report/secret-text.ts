@@ -27,6 +27,8 @@ const LABELLED_SECRET = new RegExp(
 const SUBSTRING_MIN_LENGTH = 8
 const NOT_A_SECRET = /^(true|false|on|off|yes|no|\d{0,3})$/i
 
+type Forms = Readonly<Record<'keywords' | 'others', readonly string[]>>
+
 /**
  * Holds the values that must appear in no text, and removes them in all forms in which programs print them: plain, quoted, URL-encoded and base64.
  */
@@ -34,8 +36,8 @@ export class KnownValues {
   readonly #secrets = new Set<string>()
   readonly #possibleSecrets = new Set<string>()
   readonly #publicNames = new Set(['postgres', 'postgresql', 'matriarch', 'operator', 'localhost'])
-  /** The texts to mask before (`first`) and after (`last`) the search for likely secrets. It caches `#allForms`, and is `null` after an addition. */
-  #forms: Readonly<Record<'first' | 'last', readonly string[]>> | null = null
+  /** It caches `#allForms`, and is `null` after an addition. */
+  #forms: Forms | null = null
 
   /** Adds a password, or a file that holds several. */
   addSecret(value: string): void {
@@ -83,8 +85,8 @@ export class KnownValues {
   scrub(text: string): string {
     this.#forms ??= this.#allForms()
     // A log record is a line with the indented lines that follow it, because PostgreSQL indents the further lines of a statement.
-    const records = this.#forms.first.reduce(masked, text.replace(PRIVATE_KEY, STARS)).split(/\n(?![ \t])/)
-    return this.#forms.last.reduce(masked, records.map(withoutLikelySecrets).join('\n'))
+    const records = this.#forms.others.reduce(masked, text.replace(PRIVATE_KEY, STARS)).split(/\n(?![ \t])/)
+    return this.#forms.keywords.reduce(masked, records.map(withoutLikelySecrets).join('\n'))
   }
 
   /** A program may print one field of a file, or the password of a URL, without the rest. */
@@ -104,11 +106,11 @@ export class KnownValues {
    * Returns the texts to mask, the longest first, since one may contain another. A secret that is itself a keyword, such as `password`, is masked
    * last. The patterns that find other secrets have to see that word first.
    */
-  #allForms(): Readonly<Record<'first' | 'last', readonly string[]>> {
+  #allForms(): Forms {
     const values = [...this.#secrets, ...[...this.#possibleSecrets].filter((one) => !this.#publicNames.has(one))]
     const forms = [...new Set(values.flatMap(formsOf))].toSorted((a, b) => b.length - a.length)
     const isKeyword = (form: string): boolean => /^[-\w]+$/.test(form) && SECRET_NAME.test(form)
-    return { first: forms.filter((one) => !isKeyword(one)), last: forms.filter(isKeyword) }
+    return { others: forms.filter((one) => !isKeyword(one)), keywords: forms.filter(isKeyword) }
   }
 }
 

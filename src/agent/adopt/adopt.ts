@@ -8,6 +8,7 @@ import { createInterface } from 'node:readline/promises'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
+import { textAt } from '../../config/document-path.ts'
 import { readEnvironment } from '../../config/environment.ts'
 import { printGenerated } from '../../config/generated.ts'
 import { mergePatch } from '../../config/merge.ts'
@@ -17,7 +18,7 @@ import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import { inspectDataDirectory } from '../../postgres/files.ts'
 import { ownAddresses } from '../../system/own-addresses.ts'
 import { findPostgres, whyDataVersionIsTooOld, whyServerIsTooOld } from '../installed-postgres.ts'
-import { firstConfiguration, joiningConfiguration, sectionAt } from './document.ts'
+import { dataDirOf, firstConfiguration, joiningConfiguration, sectionAt } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
 import { agentReport, findCluster } from './find-cluster.ts'
 import { connectLocally, findServer, runningDataDirectories } from './find-server.ts'
@@ -25,7 +26,7 @@ import { ADOPT_USAGE, type AdoptOptions, readOptions } from './options.ts'
 import { planAdoption } from './plan.ts'
 import { foundText, planText, stepText, withoutSecrets } from './print.ts'
 import { ServerOwner } from './server-owner.ts'
-import { checkConfiguration, takeStep } from './take-step.ts'
+import { checkConfiguration, type StepContext, takeStep } from './take-step.ts'
 import { startsAgentWith } from './units.ts'
 
 /**
@@ -55,14 +56,7 @@ export async function adopt(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** `owner` is the operating system user that owns the data directory, and `connection` leads to the running server, if there is one. */
-interface InspectedHost {
-  readonly facts: Facts
-  readonly owner: ServerOwner
-  readonly connection: SqlConnection | null
-}
-
-async function planAndRun(found: InspectedHost, { network, dryRun, yes }: AdoptOptions): Promise<number> {
+async function planAndRun(found: StepContext, { network, dryRun, yes }: AdoptOptions): Promise<number> {
   const { facts } = found
   const verdict = planAdoption(facts, network)
   if (verdict.kind === 'refused') {
@@ -74,7 +68,7 @@ async function planAndRun(found: InspectedHost, { network, dryRun, yes }: AdoptO
   process.stdout.write(`${foundText(facts)}\n${planText(verdict)}`)
   if (dryRun) {
     const text = printGenerated(withoutSecrets(facts.file.document))
-    if (!facts.file.isThere) process.stdout.write(`\n${facts.file.path} would be:\n\n${text}`)
+    if (!facts.file.exists) process.stdout.write(`\n${facts.file.path} would be:\n\n${text}`)
     return 0
   }
   if (steps.length === 0) return 0
@@ -82,7 +76,7 @@ async function planAndRun(found: InspectedHost, { network, dryRun, yes }: AdoptO
     process.stderr.write('Nothing was changed.\n')
     return 1
   }
-  if (facts.file.isThere) await checkConfiguration(facts.file.path)
+  if (facts.file.exists) await checkConfiguration(facts.file.path)
   for (const [i, step] of steps.entries()) {
     process.stdout.write(`${i + 1}. ${stepText(step)}\n`)
     await takeStep(step, found)
@@ -91,13 +85,13 @@ async function planAndRun(found: InspectedHost, { network, dryRun, yes }: AdoptO
   return 0
 }
 
-function nextStepsText({ file, agentRuns, hasService, joins }: Facts, needsRestart: boolean): string {
+function nextStepsText({ file, agentRuns, hasAgentUnit, isJoining }: Facts, needsRestart: boolean): string {
   if (agentRuns) return 'Done.\n'
   const { document, path } = file
   const [cluster, name] = [textForm(document['scope'] ?? ''), textForm(document['name'] ?? '')]
-  const first = hasService ? 'Done. See: matriarchctl list\n' : `Done. Now start the agent: matriarch ${path}\n`
+  const first = hasAgentUnit ? 'Done. See: matriarchctl list\n' : `Done. Now start the agent: matriarch ${path}\n`
   const restart = needsRestart ? `When it suits you: matriarchctl restart ${cluster} ${name}\n` : ''
-  const next = joins
+  const next = isJoining
     ? isObject(document['raft'])
       ? 'When all hosts have joined, run `matriarch adopt` once more on each: it names the others in its file.\n'
       : ''
@@ -115,19 +109,16 @@ async function confirm(): Promise<boolean> {
   }
 }
 
-/**
- * Gathers the facts for the plan. `ownConfig` is this host's configuration file, if there is one, and `other` is the file of another member, which
- * `--join` names.
- */
-async function inspectHost(options: AdoptOptions): Promise<InspectedHost> {
+/** Gathers the facts for the plan. */
+async function inspectHost(options: AdoptOptions): Promise<StepContext> {
   const path = resolve(options.config)
   const ownConfig = await readDocument(path)
-  const other = options.join === null ? null : await readDocument(options.join)
-  if (options.join !== null && !other) throw new Error(`${options.join} is missing`)
+  const joinedConfig = options.join === null ? null : await readDocument(options.join)
+  if (options.join !== null && !joinedConfig) throw new Error(`${options.join} is missing`)
   const runningDir = runningDirectory(options.dataDir, ownConfig)
-  const dataDir = runningDir ?? options.dataDir ?? dataDirOf(ownConfig ?? other ?? {})
+  const dataDir = runningDir ?? options.dataDir ?? dataDirOf(ownConfig ?? joinedConfig ?? {})
   const owner = new ServerOwner(await ownerOf(dataDir))
-  const hasService = await startsAgentWith(path)
+  const hasAgentUnit = await startsAgentWith(path)
   // From here on, the command runs as the owner of the data directory.
   owner.become()
   throwIfRefused(whyDataVersionIsTooOld(dataDir))
@@ -137,21 +128,21 @@ async function inspectHost(options: AdoptOptions): Promise<InspectedHost> {
     const server = connection && runningDir !== null ? await findServer(runningDir, connection) : null
     const agentRuns = ownConfig !== null && (await agentReport(ownConfig)) !== null
     // If this host's agent runs already, it has joined, and `--join` is only being repeated.
-    const joins = other !== null && !agentRuns
-    const knownConfig = other ?? ownConfig
+    const isJoining = joinedConfig !== null && !agentRuns
+    const knownConfig = joinedConfig ?? ownConfig
     // The cluster is looked up only where something can answer: the running agents, or an external DCS.
     const cluster =
-      knownConfig && (joins || agentRuns || isExternalStore(knownConfig)) ? await findCluster(knownConfig) : null
-    const document = ownConfig ?? newDocument(options, { server, dataDir, other, cluster })
-    const needsLookupByNewFile = !ownConfig && !joins && isExternalStore(document)
+      knownConfig && (isJoining || agentRuns || isExternalStore(knownConfig)) ? await findCluster(knownConfig) : null
+    const document = ownConfig ?? newDocument(options, { server, dataDir, joinedConfig, cluster })
+    const needsLookupByNewFile = !ownConfig && !isJoining && isExternalStore(document)
     const facts: Facts = {
       server,
-      data: (await inspectDataDirectory(dataDir)).kind === 'empty' ? 'empty' : 'there',
-      file: { path, isThere: ownConfig !== null, document },
+      isDataDirEmpty: (await inspectDataDirectory(dataDir)).kind === 'empty',
+      file: { path, exists: ownConfig !== null, document },
       cluster: needsLookupByNewFile ? await findCluster(document) : cluster,
-      joins,
+      isJoining,
       agentRuns,
-      hasService,
+      hasAgentUnit,
     }
     return { facts, owner, connection }
   } catch (error) {
@@ -172,8 +163,6 @@ async function readDocument(path: string): Promise<JsonObject | null> {
   return isObject(parsed.value) ? parsed.value : {}
 }
 
-const dataDirOf = (document: JsonObject): string => textForm(sectionAt(document, 'postgresql')['data_dir'] ?? '')
-
 /** Returns the data directory of the running server to adopt, or `null` if none runs. */
 function runningDirectory(given: string | null, ownConfig: JsonObject | null): string | null {
   const running = runningDataDirectories()
@@ -185,7 +174,7 @@ function runningDirectory(given: string | null, ownConfig: JsonObject | null): s
 }
 
 /** Returns the owner of the data directory. If that directory does not exist, it returns the user `postgres` that the packages create. */
-async function ownerOf(dataDir: string): Promise<string | { uid: number; gid: number }> {
+async function ownerOf(dataDir: string): Promise<ServerOwner['ids']> {
   const found = await stat(dataDir).catch(() => null)
   if (found) return { uid: found.uid, gid: found.gid }
   const line = /^postgres:[^:]*:(\d+):(\d+):/m.exec(await readFile('/etc/passwd', 'utf8'))
@@ -201,29 +190,32 @@ function isExternalStore(document: JsonObject): boolean {
 interface ConfigurationSources {
   readonly server: FoundServer | null
   readonly dataDir: string
-  readonly other: JsonObject | null
+  readonly joinedConfig: JsonObject | null
   readonly cluster: FoundCluster | null
 }
 
 /** Builds this host's configuration: from the other member's file with `--join`, and otherwise from the running server. */
-function newDocument(options: AdoptOptions, { server, dataDir, other, cluster }: ConfigurationSources): JsonObject {
+function newDocument(
+  options: AdoptOptions,
+  { server, dataDir, joinedConfig, cluster }: ConfigurationSources,
+): JsonObject {
   const environment = readEnvironment(process.env).document
   const address = options.address ?? onlyAddress()
   const name = options.name ?? hostname()
-  if (other) {
+  if (joinedConfig) {
     const keepsStandby = server?.isStandby === true
     // With `config_dir`, a copy of the leader comes with settings that name the leader's data directory, so this host must use the same path.
-    const theirDataDir = dataDirOf(other)
-    if (!server && sectionAt(other, 'postgresql')['config_dir'] !== undefined && dataDir !== theirDataDir)
+    const theirDataDir = dataDirOf(joinedConfig)
+    if (!server && sectionAt(joinedConfig, 'postgresql')['config_dir'] !== undefined && dataDir !== theirDataDir)
       throw new Error(`a new host has its data where the others have them: ${theirDataDir}`)
     // The other member's `bin_dir` is preferred if it exists here, so that this host gets the same version.
-    const theirBinDir = textForm(sectionAt(other, 'postgresql')['bin_dir'] ?? '')
+    const theirBinDir = textAt(joinedConfig, ['postgresql', 'bin_dir'])
     const binDir =
       server?.running.binDir ?? (existsSync(join(theirBinDir, 'postgres')) ? theirBinDir : findPostgres(''))
     if (binDir === null) throw new Error('PostgreSQL is not installed here')
     if (!server) throwIfRefused(whyServerIsTooOld({ dataDir, binDir, binName: {} }))
     const host = { name, address, dataDir, binDir, server: keepsStandby ? server : null, voters: cluster?.voters ?? [] }
-    return mergePatch(joiningConfiguration(other, host), environment)
+    return mergePatch(joiningConfiguration(joinedConfig, host), environment)
   }
   if (!server) throw new Error('No PostgreSQL runs here. To make this host a copy of another: --join')
   if (options.cluster === null && !server.isStandby)

@@ -3,6 +3,7 @@ import { defaultReplication } from '../../cluster/settings/default-replication.t
 import { joinHostPort, splitHostPort } from '../../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
+import { textAt } from '../../config/document-path.ts'
 import { baseConfiguration, runningConfiguration } from '../../config/generated.ts'
 import { mergePatch } from '../../config/merge.ts'
 import { STORE_KINDS } from '../../config/sections/section-store.ts'
@@ -59,20 +60,19 @@ export function firstConfiguration(
       },
     },
   }
-  // The variables override the defaults, and the running server's settings are added (`made`). `dynamicPart` and `localPart` then adapt the result.
   const given = mergePatch(defaults, environment)
   const superuser = sectionAt(given, 'postgresql', 'authentication', 'superuser')
   // The access rules are left out here, because `dynamicPart` puts them into the dynamic configuration.
   const running = { ...server.running, superuser, pgHba: [], pgIdent: [], pgHosts: [] }
-  const made = runningConfiguration(baseConfiguration({ name, address }, given), running, given)
-  const { log: _log, tags: _tags, ...rest } = made
-  const dcs = sectionAt(made, 'bootstrap', 'dcs')
-  const { parameters: _parameters, ...postgresql } = sectionAt(made, 'postgresql')
+  const generated = runningConfiguration(baseConfiguration({ name, address }, given), running, given)
+  const { log: _log, tags: _tags, ...rest } = generated
+  const dcs = sectionAt(generated, 'bootstrap', 'dcs')
+  const { parameters: _parameters, ...postgresql } = sectionAt(generated, 'postgresql')
   return {
     ...rest,
     scope: cluster,
     bootstrap: { dcs: { ...dcs, ...dynamicPart(server, dcs, accessRulesFor(given, network)) } },
-    postgresql: { ...postgresql, ...localPart(server, sectionAt(made, 'postgresql'), address) },
+    postgresql: { ...postgresql, ...localPart(server, sectionAt(generated, 'postgresql'), address) },
   }
 }
 
@@ -239,4 +239,8 @@ export function sectionAt(document: JsonObject, ...path: readonly string[]): Jso
     const found = inner[key]
     return isObject(found) ? found : {}
   }, document)
+}
+
+export function dataDirOf(document: JsonObject): string {
+  return textAt(document, ['postgresql', 'data_dir'])
 }

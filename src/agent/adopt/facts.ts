@@ -39,28 +39,27 @@ export interface FoundCluster {
   readonly systemIdentifier: string | null
   readonly members: readonly { readonly name: string; readonly host: string }[]
   readonly leader: { readonly name: string; readonly host: string; readonly port: string } | null
-  /** Why this host cannot connect to the leader's PostgreSQL. It is `null` if it can, or if there is no leader. */
-  readonly leaderSilence: string | null
+  /** It is `null` if this host can connect to the leader's PostgreSQL, or if there is no leader. */
+  readonly leaderConnectError: string | null
   /** The addresses of the voters, if the DCS is the built-in Raft. */
   readonly voters: readonly string[]
 }
 
 export interface Facts {
   readonly server: FoundServer | null
-  /** Whether the data directory has any content. This matters only if no server runs. */
-  readonly data: 'empty' | 'there'
+  readonly isDataDirEmpty: boolean
   readonly file: {
     readonly path: string
-    /** The configuration file already exists, from an earlier attempt or from the DBA. */
-    readonly isThere: boolean
+    /** From an earlier attempt, or from the DBA. */
+    readonly exists: boolean
     readonly document: JsonObject
   }
   /** `null` if there is no DCS to ask yet. */
   readonly cluster: FoundCluster | null
   /** The user has passed `--join`, so this host joins an existing cluster. */
-  readonly joins: boolean
+  readonly isJoining: boolean
   /** An agent already runs with the configuration file, and answers on its REST API. */
   readonly agentRuns: boolean
   /** systemd has a unit that starts the agent with the configuration file. */
-  readonly hasService: boolean
+  readonly hasAgentUnit: boolean
 }

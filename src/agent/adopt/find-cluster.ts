@@ -1,7 +1,9 @@
 import { connect } from 'node:net'
 import type { ClusterView } from '../../cluster/keys/view.ts'
-import { splitHostPort } from '../../cluster/text/host-port.ts'
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { readStatusDocument } from '../../cluster/reports/member-status.ts'
+import { joinHostPort, splitHostPort } from '../../cluster/text/host-port.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { VERSION } from '../../cluster/version.ts'
 import { withSecrets } from '../../config/secret-files.ts'
@@ -10,12 +12,11 @@ import { parseRaftOptions } from '../../dcs/raft/index.ts'
 import { selectStore } from '../../dcs/select.ts'
 import { createHttpClient } from '../../http/client.ts'
 import { withBudget } from '../../ports/clock.ts'
-import type { Log } from '../../ports/log.ts'
 import { parseConninfo } from '../../postgres/connection/conninfo.ts'
 import { RaftClient } from '../../raft/client/client.ts'
 import { openTls } from '../../raft/transport/trust.ts'
 import { systemClock } from '../../system/clock.ts'
-import { systemRandom } from '../../system/random.ts'
+import { COMMAND_DEPS, readAndClose } from '../dcs-client.ts'
 import { sectionAt } from './document.ts'
 import type { FoundCluster } from './facts.ts'
 
@@ -25,9 +26,6 @@ const STORE_MS = 15_000
 const CONNECT_MS = 5000
 const REST_MS = 5000
 const never = new AbortController().signal
-const ignore = (): void => {}
-const silent: Log = { debug: ignore, info: ignore, warning: ignore, error: ignore, critical: ignore }
-const deps = { clock: systemClock, random: systemRandom, log: silent }
 
 /** Reads the cluster from the configured DCS, as a client that is no member. Throws if the DCS does not answer. */
 export async function findCluster(fileDocument: JsonObject): Promise<FoundCluster> {
@@ -44,7 +42,7 @@ export async function findCluster(fileDocument: JsonObject): Promise<FoundCluste
     systemIdentifier: view.initialize || null,
     members: view.members.map(({ name, data }) => ({ name, host: addressOf(data.connUrl).host })),
     leader: leaderAddress,
-    leaderSilence: leaderAddress && (await tcpConnectError(leaderAddress.host, Number(leaderAddress.port))),
+    leaderConnectError: leaderAddress && (await tcpConnectError(leaderAddress.host, Number(leaderAddress.port))),
     voters: await votersOf(document),
   }
 }
@@ -62,23 +60,15 @@ async function readStore(document: JsonObject): Promise<ClusterView> {
       mode: 'client',
       timing: { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: STORE_MS },
     },
-    { ...deps, userAgent: `Matriarch/${VERSION}` },
+    COMMAND_DEPS,
   )
   if (selected.kind === 'problems') throw new Error(selected.problems[0]?.message)
-  const { store } = selected
-  try {
-    return await withBudget(systemClock, STORE_MS, never, async (budget) => {
-      const started = await store.start(budget.signal)
-      if (started.kind !== 'ready')
-        throw new Error(`The DCS does not answer: ${started.kind === 'fatal' ? started.text : started.reason}`)
-      const loaded = await store.load(budget)
-      if (loaded.kind === 'done') return loaded.value
-      throw new Error(`The DCS does not answer: ${loaded.reason}`)
-    })
-  } finally {
-    await store.close()
-  }
+  const view = await readAndClose(selected.store, STORE_MS)
+  if (typeof view === 'string') throw new Error(`The DCS does not answer: ${view}`)
+  return view
 }
+
+const RaftStatus = s.lazy(() => s.object({ members: s.listOf(s.object({ address: s.text, voter: s.flag })) }))
 
 /** Returns the addresses of the voters of the embedded Raft. The list is empty with any other DCS, or if the `raft` section is invalid. */
 async function votersOf(document: JsonObject): Promise<readonly string[]> {
@@ -86,16 +76,14 @@ async function votersOf(document: JsonObject): Promise<readonly string[]> {
   const parsed = parseRaftOptions(document['raft'])
   if (parsed.kind === 'problems') return []
   const { selfAddress, partners, password, tls } = parsed.options
-  const files = openTls(tls, deps)
+  const files = openTls(tls, COMMAND_DEPS)
   if (typeof files === 'string') throw new Error(files)
   const addresses = [...(selfAddress === null ? [] : [selfAddress]), ...partners]
-  const client = await RaftClient.create({ addresses, password, tls: files }, deps)
+  const client = await RaftClient.create({ addresses, password, tls: files }, COMMAND_DEPS)
   try {
     const asked = await withBudget(systemClock, STORE_MS, never, (budget) => client.ask({ do: 'status' }, budget))
     if (asked.kind !== 'answer') throw new Error(`The Raft group does not answer: ${asked.reason}`)
-    const members = asked.body['members']
-    const rows = Array.isArray(members) ? members.filter(isObject) : []
-    return rows.filter(({ voter }) => voter === true).map(({ address }) => textForm(address ?? ''))
+    return s.readFields(RaftStatus, asked.body).members.flatMap(({ address, voter }) => (voter ? [address] : []))
   } finally {
     await client.close()
   }
@@ -126,14 +114,13 @@ export async function agentReport(document: JsonObject): Promise<JsonObject | nu
     systemClock,
   )
   try {
-    const url = `${scheme}://${host.includes(':') ? `[${host}]` : host}:${port}/patroni`
+    const url = `${scheme}://${joinHostPort(host, port)}/patroni`
     const answer = await withBudget(systemClock, REST_MS, never, (budget) =>
       client.request({ method: 'GET', url }, budget),
     )
-    const report = answer.kind === 'response' ? (JSON.parse(answer.body) as Json) : null
-    const found = isObject(report) ? report : null
-    const isOurs = found && textForm(sectionAt(found, 'patroni')['name'] ?? '') === textForm(document['name'] ?? '')
-    return isOurs ? found : null
+    const report = answer.kind === 'response' ? parseJson(answer.body) : null
+    const isOurs = isObject(report) && readStatusDocument(report)?.patroni.name === textForm(document['name'] ?? '')
+    return isOurs ? report : null
   } catch {
     return null
   } finally {

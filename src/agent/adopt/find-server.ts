@@ -11,7 +11,7 @@ import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import { readPostmasterFile } from '../../postgres/processes/postmaster-file.ts'
 import { executableOf, processIds, processStat, workingDirectoryOf } from '../../postgres/processes/process-table.ts'
 import { systemClock } from '../../system/clock.ts'
-import { binDirOf, RUNNING_SETTINGS_QUERY, readAccessRules, settingsIn, UnknownServerError } from '../running-server.ts'
+import { binDirOf, RUNNING_SETTINGS_QUERY, readAccessRules, settingsIn } from '../running-server.ts'
 import type { FoundServer } from './facts.ts'
 import { unitOf } from './units.ts'
 
@@ -33,7 +33,7 @@ export function runningDataDirectories(): readonly string[] {
 /** Connects over the server's socket as the owner of the data directory. `PGUSER` and `PGPASSWORD` can name another login. */
 export function connectLocally(dataDir: string, owner: string): SqlConnection {
   const file = readPostmasterFile(dataDir)
-  if (!file) throw new UnknownServerError(`No PostgreSQL runs on ${dataDir}`)
+  if (!file) throw new Error(`No PostgreSQL runs on ${dataDir}`)
   const { PGUSER: user = owner, PGPASSWORD: password } = process.env
   const host = file.socketDirectory || (file.listenAddress === '*' ? 'localhost' : file.listenAddress)
   const login = { user, ...(password === undefined ? {} : { password }) }
@@ -46,13 +46,13 @@ export function connectLocally(dataDir: string, owner: string): SqlConnection {
   })
 }
 
-/** @throws UnknownServerError with the server's reason */
+/** Throws with the server's reason */
 export async function rowsOf(connection: SqlConnection, sql: string): Promise<readonly JsonObject[]> {
   const outcome = await withBudget(systemClock, QUERY_MS, new AbortController().signal, (budget) =>
     connection.query(sql, [], budget),
   )
   if (outcome.kind === 'rows') return outcome.rows as unknown as readonly JsonObject[]
-  throw new UnknownServerError(`PostgreSQL: ${outcome.kind === 'error' ? outcome.message : outcome.reason}`)
+  throw new Error(`PostgreSQL: ${outcome.kind === 'error' ? outcome.message : outcome.reason}`)
 }
 
 const SERVER_FACTS = `SELECT current_setting('is_superuser') = 'on' AS super, current_setting('server_version_num')::int AS number,
@@ -67,14 +67,14 @@ const STANDBYS = `SELECT DISTINCT application_name AS name FROM pg_stat_replicat
 const HAS_USER_OBJECTS = `SELECT EXISTS (SELECT FROM pg_database WHERE oid >= 16384)
   OR EXISTS (SELECT FROM pg_class WHERE oid >= 16384) OR EXISTS (SELECT FROM pg_authid WHERE oid >= 16384) AS used`
 
-/** Reads all that the plan needs. Throws an UnknownServerError if the server cannot be queried. */
+/** Reads all that the plan needs. Throws if the server cannot be queried. */
 export async function findServer(dataDir: string, connection: SqlConnection): Promise<FoundServer> {
   const one = async (sql: string): Promise<JsonObject> => (await rowsOf(connection, sql))[0] ?? {}
   const names = async (sql: string): Promise<readonly string[]> =>
     (await rowsOf(connection, sql)).map(({ name }) => textForm(name ?? ''))
   const about = await one(SERVER_FACTS)
   if (about['super'] !== true)
-    throw new UnknownServerError('A superuser is needed: name one by PGUSER, and its password by PGPASSWORD')
+    throw new Error('A superuser is needed: name one by PGUSER, and its password by PGPASSWORD')
   const text = (key: string): string => textForm(about[key] ?? '')
   const version = Number(about['number'])
   const receiver = about['standby'] === true ? await one(RECEIVER) : {}

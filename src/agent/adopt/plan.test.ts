@@ -43,7 +43,7 @@ const CLUSTER: FoundCluster = {
   systemIdentifier: '71',
   members: [{ name: 'db1', host: '192.0.2.11' }],
   leader: { name: 'db1', host: '192.0.2.11', port: '5432' },
-  leaderSilence: null,
+  leaderConnectError: null,
   voters: ['192.0.2.11:2380'],
 }
 
@@ -53,16 +53,25 @@ const first = (server: FoundServer, environment: JsonObject = {}): JsonObject =>
 
 function facts(changes: Partial<Facts> = {}): Facts {
   const server = changes.server === undefined ? PRIMARY : changes.server
-  const file = { path: '/etc/matriarch/patroni.yml', isThere: false, document: first(server ?? PRIMARY) }
-  return { server, data: 'there', file, cluster: null, joins: false, agentRuns: false, hasService: true, ...changes }
+  const file = { path: '/etc/matriarch/patroni.yml', exists: false, document: first(server ?? PRIMARY) }
+  return {
+    server,
+    isDataDirEmpty: false,
+    file,
+    cluster: null,
+    isJoining: false,
+    agentRuns: false,
+    hasAgentUnit: true,
+    ...changes,
+  }
 }
 
 /** What `adopt` finds on db2, a host that joins the cluster with a copy of the first member's configuration file. */
 function joining(server: FoundServer | null, changes: Partial<Facts> = {}): Facts {
   const dataDir = PRIMARY.dataDir
   const host = { name: 'db2', address: '192.0.2.12', server, dataDir, binDir: '/bin', voters: CLUSTER.voters }
-  const file = { path: '/f', isThere: false, document: joiningConfiguration(first(PRIMARY), host) }
-  return facts({ server, joins: true, cluster: CLUSTER, file, data: server ? 'there' : 'empty', ...changes })
+  const file = { path: '/f', exists: false, document: joiningConfiguration(first(PRIMARY), host) }
+  return facts({ server, isJoining: true, cluster: CLUSTER, file, isDataDirEmpty: !server, ...changes })
 }
 
 const steps = (given: Facts): readonly Step['kind'][] => {
@@ -76,7 +85,7 @@ test('the plan for a primary writes the configuration, roles and access rules, t
 
 test('a repeated adopt skips the steps that an interrupted run has done, and plans the remaining ones', () => {
   const { file, ...rest } = facts()
-  const again = { ...rest, file: { ...file, isThere: true } }
+  const again = { ...rest, file: { ...file, exists: true } }
   assert.deepEqual(steps(again), ['create roles', 'let roles in', 'start agent', 'release'])
   assert.deepEqual(steps({ ...again, agentRuns: true }), ['release'])
   assert.deepEqual(steps({ ...again, agentRuns: true, server: { ...PRIMARY, unit: null } }), [])
@@ -111,8 +120,8 @@ const REFUSED: readonly (readonly [string, Facts, RegExp])[] = [
     facts({ server: STANDBY }),
     /standby of 192\.0\.2\.11\. Adopt its primary first/,
   ],
-  ['a first host on which no server runs', facts({ server: null, data: 'empty' }), /No PostgreSQL runs here/],
-  ['data whose server is stopped', joining(null, { data: 'there' }), /no PostgreSQL runs on them/],
+  ['a first host on which no server runs', facts({ server: null, isDataDirEmpty: true }), /No PostgreSQL runs here/],
+  ['data whose server is stopped', joining(null, { isDataDirEmpty: false }), /no PostgreSQL runs on them/],
   [
     "a server with user data and another system identifier than the cluster's",
     joining({ ...PRIMARY, systemIdentifier: '72' }),
@@ -126,7 +135,7 @@ const REFUSED: readonly (readonly [string, Facts, RegExp])[] = [
   ['a second primary with the data of the cluster', joining(PRIMARY), /a primary of its own/],
   [
     "a joining host that cannot connect to the leader's PostgreSQL",
-    joining(null, { cluster: { ...CLUSTER, leaderSilence: 'ECONNREFUSED' } }),
+    joining(null, { cluster: { ...CLUSTER, leaderConnectError: 'ECONNREFUSED' } }),
     /cannot be reached at 192\.0\.2\.11:5432/,
   ],
   ['a cluster without a leader', joining(null, { cluster: { ...CLUSTER, leader: null } }), /has no leader/],
@@ -252,7 +261,7 @@ test("the plan warns that a standby's old slot may be left on the leader if the 
     const verdict = planAdoption({ ...facts, file: { ...facts.file, document }, ...more }, 'samenet')
     return verdict.kind === 'plan' && verdict.notes.some((note) => note.includes('may be left on the leader'))
   }
-  assert.deepEqual([{}, { agentRuns: true }, { hasService: false }].map(isSaid), [false, true, true])
+  assert.deepEqual([{}, { agentRuns: true }, { hasAgentUnit: false }].map(isSaid), [false, true, true])
 })
 
 test('an --address that is invalid in the configuration, such as localhost, is refused before a file is written', () => {

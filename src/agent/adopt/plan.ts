@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
-import { accessRulesFor, managesAccess, raftPartnerAddresses, sectionAt, userOf } from './document.ts'
+import { accessRulesFor, dataDirOf, managesAccess, raftPartnerAddresses, sectionAt, userOf } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
 
 /*
@@ -57,19 +57,15 @@ export function planAdoption(facts: Facts, network: string): Verdict {
   }
 }
 
-/**
- * Returns why the adoption must not begin. `server` is the PostgreSQL that runs here, `data` says whether the data directory has any content, `file`
- * is the agent's configuration file, which may not exist yet, and `joins` means `--join`. Nothing is refused if an agent already runs, because the
- * command then only completes an earlier run.
- */
-function refusals({ server, data, file, cluster, joins, agentRuns }: Facts): readonly string[] {
+/** Why the adoption must not begin. Nothing is refused if an agent already runs, because the command then only completes an earlier run. */
+function refusals({ server, isDataDirEmpty, file, cluster, isJoining, agentRuns }: Facts): readonly string[] {
   if (agentRuns) return []
   const { document, path } = file
-  const dataDir = textForm(sectionAt(document, 'postgresql')['data_dir'] ?? '')
-  if (!server && data === 'there')
+  const dataDir = dataDirOf(document)
+  if (!server && !isDataDirEmpty)
     return [`There are data in ${dataDir}, but no PostgreSQL runs on them: start it first, or move them away`]
-  if (!server && !joins) return ['No PostgreSQL runs here']
-  if (server?.isStandby && !joins && !file.isThere) {
+  if (!server && !isJoining) return ['No PostgreSQL runs here']
+  if (server?.isStandby && !isJoining && !file.exists) {
     const primary = server.primary === null ? '' : ` of ${server.primary}`
     return [`This server is a standby${primary}. Adopt its primary first, then this one with --join`]
   }
@@ -80,9 +76,9 @@ function refusals({ server, data, file, cluster, joins, agentRuns }: Facts): rea
     )
   if (server?.running.settings.some(({ name, value }) => name === 'listen_addresses' && value === ''))
     messages.push('This server listens at no address, and the agent needs one: set listen_addresses to localhost first')
-  if (joins && cluster) messages.push(...refusalsToJoin(server, cluster, textForm(document['name'] ?? '')))
+  if (isJoining && cluster) messages.push(...refusalsToJoin(server, cluster, textForm(document['name'] ?? '')))
   const known = cluster?.systemIdentifier ?? null
-  if (!joins && server && known !== null && known !== server.systemIdentifier)
+  if (!isJoining && server && known !== null && known !== server.systemIdentifier)
     messages.push(
       `The DCS has another cluster that is called ${textForm(document['scope'] ?? '')}: choose another name`,
     )
@@ -90,12 +86,12 @@ function refusals({ server, data, file, cluster, joins, agentRuns }: Facts): rea
 }
 
 function refusalsToJoin(server: FoundServer | null, cluster: FoundCluster, name: string): readonly string[] {
-  const { systemIdentifier, leader, leaderSilence: connectionError, members } = cluster
+  const { systemIdentifier, leader, leaderConnectError, members } = cluster
   if (!leader) return ['The cluster has no leader now: see matriarchctl list on a member']
   const messages: string[] = []
-  if (connectionError !== null)
+  if (leaderConnectError !== null)
     messages.push(
-      `PostgreSQL of the leader ${leader.name} cannot be reached at ${leader.host}:${leader.port} (${connectionError}). Perhaps it listens at localhost only until it is restarted: matriarchctl list says so on ${leader.name}`,
+      `PostgreSQL of the leader ${leader.name} cannot be reached at ${leader.host}:${leader.port} (${leaderConnectError}). Perhaps it listens at localhost only until it is restarted: matriarchctl list says so on ${leader.name}`,
     )
   if (members.some((member) => member.name === name))
     messages.push(`The cluster has a member ${name} already: give this one another name by --name`)
@@ -118,13 +114,13 @@ function refusalsToJoin(server: FoundServer | null, cluster: FoundCluster, name:
 const isFreshInstall = (server: FoundServer): boolean => !server.isStandby && !server.holdsUserData
 
 /** Whether this host has a new, empty server that is to be replaced by a copy of the cluster. */
-export function replacesFreshInstall({ server, joins, agentRuns }: Facts): boolean {
-  return joins && !agentRuns && server !== null && isFreshInstall(server)
+export function replacesFreshInstall({ server, isJoining, agentRuns }: Facts): boolean {
+  return isJoining && !agentRuns && server !== null && isFreshInstall(server)
 }
 
 /** Before the agent runs, its file is written if it is missing. Afterwards the file only gets the Raft voters that it does not name yet. */
 function configurationSteps({ file, cluster, agentRuns }: Facts): readonly Step[] {
-  if (!agentRuns) return file.isThere ? [] : [{ kind: 'write configuration', path: file.path }]
+  if (!agentRuns) return file.exists ? [] : [{ kind: 'write configuration', path: file.path }]
   const raft = sectionAt(file.document, 'raft')
   const wanted = raftPartnerAddresses(cluster?.voters ?? [], textForm(raft['self_addr'] ?? ''))
   const known = new Set(Array.isArray(raft['partner_addrs']) ? raft['partner_addrs'] : [])
@@ -134,17 +130,14 @@ function configurationSteps({ file, cluster, agentRuns }: Facts): readonly Step[
   return [{ kind: 'name partners', path: file.path, addresses }]
 }
 
-/**
- * The steps that put the server under the agent. `hasService` means that systemd has a unit for the agent; without one, the DBA starts the agent.
- * `unit` is the systemd unit that has run PostgreSQL so far.
- */
+/** The steps that put the server under the agent. Without a systemd unit for the agent, the DBA starts it. */
 function serverSteps(facts: Facts, network: string): readonly Step[] {
-  const { server, agentRuns, hasService } = facts
-  const start: readonly Step[] = agentRuns || !hasService ? [] : [{ kind: 'start agent' }]
+  const { server, agentRuns, hasAgentUnit } = facts
+  const start: readonly Step[] = agentRuns || !hasAgentUnit ? [] : [{ kind: 'start agent' }]
   if (!server) return start
   const { dataDir, unit } = server
   if (replacesFreshInstall(facts)) return [{ kind: 'stop and move aside', dataDir, unit }, ...start]
-  const release: readonly Step[] = unit === null || !hasService ? [] : [{ kind: 'release', unit }]
+  const release: readonly Step[] = unit === null || !hasAgentUnit ? [] : [{ kind: 'release', unit }]
   const drop = oldSlot(facts)
   return [...(agentRuns ? [] : accessSteps(facts, server, network)), ...start, ...release, ...drop]
 }
@@ -161,10 +154,10 @@ function accessSteps({ file }: Facts, server: FoundServer, network: string): rea
 }
 
 /** An adopted standby gets a slot under its member name, so its former slot would retain WAL for ever. That one is dropped once it is inactive. */
-function oldSlot({ server, file, hasService, agentRuns }: Facts): readonly Step[] {
+function oldSlot({ server, file, hasAgentUnit, agentRuns }: Facts): readonly Step[] {
   const slot = server?.ownSlot ?? null
   const hasMemberName = slot === slotName(textForm(file.document['name'] ?? ''))
-  return slot === null || hasMemberName || !hasService || agentRuns ? [] : [{ kind: 'drop slot', slot }]
+  return slot === null || hasMemberName || !hasAgentUnit || agentRuns ? [] : [{ kind: 'drop slot', slot }]
 }
 
 /** Lists the changes that need a restart of PostgreSQL. All others take effect at once. */
@@ -189,15 +182,15 @@ function hadSlots(document: JsonObject): boolean {
 }
 
 function notes(facts: Facts): readonly string[] {
-  const { server, agentRuns, cluster, file, hasService } = facts
+  const { server, agentRuns, cluster, file, hasAgentUnit } = facts
   const messages: string[] = []
-  if (!hasService && !agentRuns)
+  if (!hasAgentUnit && !agentRuns)
     messages.push(
       `Nothing here can start the agent. Start it as the owner of the data directory: matriarch ${file.path}. And see to it that nothing else starts or stops this PostgreSQL`,
     )
   // `adopt` drops the standby's old slot only in an uninterrupted run that starts the agent itself. A later run cannot find out the slot's name,
   // because by then the agent has given the standby another slot.
-  if (server?.isStandby && hadSlots(file.document) && (agentRuns || !hasService))
+  if (server?.isStandby && hadSlots(file.document) && (agentRuns || !hasAgentUnit))
     messages.push(
       'A replication slot that this standby had before its adoption may be left on the leader, and fill its disk. When the agent runs, check there: SELECT slot_name FROM pg_replication_slots WHERE NOT active',
     )

@@ -1,5 +1,4 @@
 import { execFileSync } from 'node:child_process'
-import { statSync } from 'node:fs'
 
 /**
  * The operating system user that owns the PostgreSQL server. `matriarch adopt` may run as root, but works in that user's directories as that user,
@@ -7,17 +6,14 @@ import { statSync } from 'node:fs'
  */
 export class ServerOwner {
   readonly name: string
-  readonly #uid: number
-  readonly #gid: number
+  readonly ids: { readonly uid: number; readonly gid: number }
   readonly #groups: readonly number[]
   readonly #isRoot = process.getuid?.() === 0
 
-  /** `path` is a path that the user owns, or the user's IDs. */
-  constructor(path: string | { readonly uid: number; readonly gid: number }) {
-    const { uid, gid } = typeof path === 'string' ? statSync(path) : path
-    this.#uid = uid
-    this.#gid = gid
-    const id = (option: string): string => execFileSync('id', [option, '--', String(uid)], { encoding: 'utf8' }).trim()
+  constructor(ids: ServerOwner['ids']) {
+    this.ids = ids
+    const id = (option: string): string =>
+      execFileSync('id', [option, '--', String(ids.uid)], { encoding: 'utf8' }).trim()
     this.name = id('-nu')
     this.#groups = id('-G').split(' ').map(Number)
   }
@@ -26,8 +22,8 @@ export class ServerOwner {
   become(): void {
     if (!this.#isRoot) return
     process.setgroups?.([...this.#groups])
-    process.setegid?.(this.#gid)
-    process.seteuid?.(this.#uid)
+    process.setegid?.(this.ids.gid)
+    process.seteuid?.(this.ids.uid)
   }
 
   /** Runs `work` as root. If the command was not started as root, `work` runs as it is and may fail. */
@@ -40,9 +36,5 @@ export class ServerOwner {
     } finally {
       this.become()
     }
-  }
-
-  get ids(): { readonly uid: number; readonly gid: number } {
-    return { uid: this.#uid, gid: this.#gid }
   }
 }

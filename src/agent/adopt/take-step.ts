@@ -2,9 +2,11 @@ import { existsSync } from 'node:fs'
 import { cp, lstat, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { SURVEY_OPTIONS } from '../../cluster/connections/session-settings.ts'
+import { StatusDocument } from '../../cluster/reports/member-status.ts'
 import { needsNoStream } from '../../cluster/reports/stream-need.ts'
 import { tcpHost } from '../../cluster/text/host-port.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
+import { readFields } from '../../cluster/text/schema.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { printGenerated } from '../../config/generated.ts'
@@ -153,20 +155,23 @@ async function addAccessRules(
   throw new Error(`The agent could not log in, so ${file} is as it was before. ${reason}`)
 }
 
+/** @param document the configuration, with its passwords */
+function connectAsAgent(document: JsonObject, host: string, port: string): SqlConnection {
+  const { password } = sectionAt(document, 'postgresql', 'authentication', 'superuser')
+  const login = { user: userOf(document, 'superuser'), password: textForm(password ?? '') }
+  return sqlConnector(systemClock).connection({ options: SURVEY_OPTIONS, host, port, dbname: 'postgres', ...login })
+}
+
 /**
  * Logs in as the agent will, and returns the error, or `null` on success. It retries, because the new rules take effect a moment after the reload.
  */
 async function loginFailure(document: JsonObject, { facts }: StepContext): Promise<string | null> {
   const settings = new Map(facts.server?.running.settings.map(({ name, value }) => [name, value]))
-  const { password } = sectionAt(document, 'postgresql', 'authentication', 'superuser')
-  const agent = sqlConnector(systemClock).connection({
-    options: SURVEY_OPTIONS,
-    host: tcpHost(settings.get('listen_addresses') ?? ''),
-    port: settings.get('port') ?? '5432',
-    dbname: 'postgres',
-    user: userOf(document, 'superuser'),
-    password: textForm(password ?? ''),
-  })
+  const agent = connectAsAgent(
+    document,
+    tcpHost(settings.get('listen_addresses') ?? ''),
+    settings.get('port') ?? '5432',
+  )
   try {
     let reason: string | null = null
     for (let i = 0; i < 20; i++) {
@@ -212,21 +217,17 @@ async function startAgent(document: JsonObject, owner: ServerOwner): Promise<voi
     { everyMs: POLL_MS, limitMs: AGENT_START_MS, signal: never },
     async () => {
       const report = await agentReport(document)
-      const state = textForm(report?.['state'] ?? '')
-      return state === 'creating replica' || (state === 'running' && isSettledInRole(report ?? {}))
+      return report !== null && isInCharge(report)
     },
   )
   if (!hasTakenOver) throw new Error('The agent has not taken PostgreSQL over yet. See journalctl -u matriarch')
 }
 
-/** Whether the member is the primary, or a replica that streams or is not going to. */
-function isSettledInRole(report: JsonObject): boolean {
-  return (
-    report['role'] === 'primary' ||
-    report['role'] === 'master' ||
-    report['replication_state'] === 'streaming' ||
-    needsNoStream(report)
-  )
+/** Whether the member is being copied, or runs as the primary or as a replica that streams or is not going to. */
+function isInCharge(report: JsonObject): boolean {
+  const { state, role, replication_state } = readFields(StatusDocument, report)
+  if (state !== 'running') return state === 'creating replica'
+  return role === 'primary' || replication_state === 'streaming' || needsNoStream(report)
 }
 
 /** Takes the server out of its systemd unit while it keeps running, so that only the agent starts and stops it. */
@@ -251,16 +252,7 @@ async function disableAtBoot(unit: string, owner: ServerOwner): Promise<void> {
 async function dropSlot(slot: string, { cluster, file }: Facts): Promise<void> {
   if (!cluster?.leader) return
   const { host, port } = cluster.leader
-  const { password } = sectionAt(await withSecrets(file.document), 'postgresql', 'authentication', 'superuser')
-  const user = userOf(file.document, 'superuser')
-  const login = { user, password: textForm(password ?? '') }
-  const leader = sqlConnector(systemClock).connection({
-    options: SURVEY_OPTIONS,
-    host,
-    port,
-    dbname: 'postgres',
-    ...login,
-  })
+  const leader = connectAsAgent(await withSecrets(file.document), host, port)
   const condition = `FROM pg_replication_slots WHERE slot_name = ${quoteLiteral(slot)} AND slot_type = 'physical'`
   try {
     const isGone = await pollUntil(systemClock, { everyMs: POLL_MS, limitMs: SLOT_MS, signal: never }, async () => {

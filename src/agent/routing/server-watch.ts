@@ -1,6 +1,5 @@
 import type { ServerSeen } from '../../cluster/reports/routing.ts'
-import { later } from '../../cluster/time.ts'
-import type { Clock } from '../../ports/clock.ts'
+import { type Clock, withBudget } from '../../ports/clock.ts'
 import { Notifier } from '../../ports/news.ts'
 import type { LocalServer } from '../../ports/postgres.ts'
 import type { ServerSql } from '../../ports/postgres-sql.ts'
@@ -101,16 +100,11 @@ export class ServerWatch {
     const { clock, postgres, sql } = this.#parts
     if (!postgres.isAlive()) return AWAY
     if (this.#isStartingOrStopping()) return null
-    const { signal, done } = clock.deadline(later(clock.now(), QUERY_LIMIT_MS))
-    try {
-      const look = await sql.observeNow(signal)
-      // A server that is too busy to answer the agent has not gone.
-      if (look.kind !== 'observed') return null
-      const { inRecovery, timeline } = look.observation
-      return inRecovery ? { server: 'standby', timeline: null } : { server: 'writable', timeline }
-    } finally {
-      done()
-    }
+    const outcome = await withBudget(clock, QUERY_LIMIT_MS, NEVER, ({ signal }) => sql.observeNow(signal))
+    // A server that is too busy to answer the agent has not gone.
+    if (outcome.kind !== 'observed') return null
+    const { inRecovery, timeline } = outcome.observation
+    return inRecovery ? { server: 'standby', timeline: null } : { server: 'writable', timeline }
   }
 
   /** Whether the server is starting or stopping. `onServerChange` is called when the start or stop ends, so no polling is needed. */

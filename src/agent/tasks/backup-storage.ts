@@ -28,6 +28,12 @@ interface Parts {
 const ARCHIVE_SETTINGS = `SELECT name, reset_val AS value, (sourcefile LIKE '%/postgresql.auto.conf') IS TRUE AS altered
 FROM pg_catalog.pg_settings WHERE name IN ('archive_mode', 'archive_command', 'archive_library')`
 
+/** How the backup tool reaches this member's server. */
+export function backupSource({ postgresql }: Config, { ports }: LocalPostgres) {
+  const { username, password } = postgresql.superuser
+  return { dataDir: postgresql.dataDir, ...ports.sql.socket, user: username ?? defaultUser(), password }
+}
+
 /** Builds the task that maintains pgBackRest's configuration file for this agent. */
 export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper {
   const { sql } = server.ports
@@ -40,16 +46,15 @@ export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper
       return peers.ask(apiUrl, request, budget).finally(() => peers.close())
     },
     facts: () => {
-      const { name, scope, postgresql, restapi } = config()
+      const { name, scope, restapi } = config()
       const { view } = ha.memory.store
       const leader = view && lockOwner(view)
-      const { password, username } = postgresql.superuser
       const initialize = view?.initialize ?? null
       return {
         name,
         scope,
         plan: parseBackupPlan(config().dynamic['backup']),
-        source: { dataDir: postgresql.dataDir, ...sql.socket, user: username ?? defaultUser(), password },
+        source: backupSource(config(), server),
         systemIdentifier: isSystemIdentifier(initialize) ? initialize : null,
         // Only the leader gives its timeline. Among the peers, the leader comes first.
         timeline: (view && leader === name ? leaderMember(view)?.data.timeline : null) || undefined,

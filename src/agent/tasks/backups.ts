@@ -4,16 +4,15 @@ import { BackupScheduler } from '../../backup/keeper.ts'
 import { testRestore } from '../../backup/test-restore.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
-import { defaultUser } from '../../config/system-user.ts'
 import type { Config } from '../../config/types.ts'
-import { isLeader } from '../../ha/lease/lease.ts'
 import type { Ha } from '../../ha/world.ts'
 import { recordRepositoryRefusal } from '../../pg-tools/copy-mark.ts'
 import type { Log } from '../../ports/log.ts'
-import { type RunTask } from '../../ports/scheduler.ts'
+import type { RunTask } from '../../ports/scheduler.ts'
 import type { LocalPostgres } from '../../postgres/postgres.ts'
 import { inPlaceRecordOf, otherVersionSystemId } from '../../upgrade/core/in-place/record.ts'
-import { storageKeeper } from './backup-storage.ts'
+import { leadsAsRunningPrimary } from '../ha-facts.ts'
+import { backupSource, storageKeeper } from './backup-storage.ts'
 
 interface Parts {
   readonly ha: Ha
@@ -25,7 +24,7 @@ interface Parts {
 
 /** Connects the backup scheduler to this agent. */
 export function backupScheduler({ ha, config, server, log, runTask }: Parts): BackupScheduler {
-  const { memory, clock, problems, postgres, sql } = ha
+  const { memory, clock, problems, sql } = ha
   const storage = storageKeeper({ ha, config, server, log })
   return new BackupScheduler({
     storage,
@@ -38,7 +37,6 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
       const { serverVersion } = sql
       const seen = server.ports.sql.lastObserved
       const { view } = memory.store
-      const { password, username } = postgresql.superuser
       return {
         scope,
         // A standby cluster takes no backups, because its primary cluster does. Nor is there a plan until the backup tool's configuration has been
@@ -47,9 +45,9 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
           memory.settings.standbyCluster || !storage.isConfiguredFor(memory.settings.backup)
             ? null
             : memory.settings.backup,
-        leads: isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running',
+        leads: leadsAsRunningPrimary(ha),
         tests: testsRestores(ha),
-        source: { dataDir: postgresql.dataDir, ...server.ports.sql.socket, user: username ?? defaultUser(), password },
+        source: backupSource(config(), server),
         systemIdentifier: memory.bootstrap.systemIdentifier,
         // After an in-place upgrade or its rollback, this is the identifier that the database had under the other major version.
         formerSystemIdentifier: otherVersionSystemId(
@@ -65,14 +63,13 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
       }
     },
     tool: (plan, scope) => backupTool(plan, plan.stanza ?? scope),
-    // Data that are a copy of another cluster must not write into that cluster's backup repository unchecked. The claimant is the identity with
-    // which these data claim the repository, and `recordWriterRefusal` records that the repository has refused them.
+    // Data that are a copy of another cluster must not write into that cluster's backup repository unchecked.
     claimant: () => readClaimant(config().postgresql.dataDir, config().postgresql.parameters),
     recordWriterRefusal: (isRefused) => recordRepositoryRefusal(config().postgresql.dataDir, isRefused),
     reader: new ArchiveReader(),
     test: (tool, backup, goal, source, signal, onProgress) =>
       testRestore({ tool, backup, goal, source, binDir: config().postgresql.binDir, clock, onProgress }, signal),
-    // `announced` means that the first checkpoint after the promotion is done and published, so no other is needed.
+    // The first checkpoint after the promotion is enough, once it is done and announced.
     awaitCheckpoint: async (signal) => memory.checkpoint?.state === 'announced' || sql.checkpoint(signal),
     archiveWal: (signal) => server.ports.sql.archiveWal(signal),
   })

@@ -1,5 +1,5 @@
-import { controlGroups } from '../../system/memory.ts'
-import { kilobytes, type Read } from '../host.ts'
+import { controlGroups, type Read } from '../../system/memory.ts'
+import { kilobytes } from '../host.ts'
 
 /** The memory of a host or a control group, in bytes. */
 interface Memory {

@@ -41,12 +41,11 @@ const POLL_MS = 50
 const TLS_SETTINGS = `SELECT pg_catalog.json_object_agg(name, pg_catalog.current_setting(name)) AS settings
 FROM pg_catalog.unnest(ARRAY['ssl', 'ssl_cert_file', 'ssl_key_file', 'ssl_ca_file']) name`
 
-/**
- * Some certificates, with the content that their files had when they were read. `uses` are those that servers present, and `trusted` the other
- * certificate files, such as CAs.
- */
+/** Some certificates, with the content that their files had when they were read. */
 interface Snapshot {
+  /** Those that servers present. */
   readonly uses: readonly CertificateUse[]
+  /** The other files, such as CAs. */
   readonly trusted: readonly TrustFile[]
   readonly texts: FileTexts
 }
@@ -75,11 +74,8 @@ export class CertificateKeeper implements CertificateApi {
   readonly #parts: Parts
   /** The files that the agent's configuration names, as they were at the last reload. */
   #configuredFiles = NOTHING
-  /**
-   * The files that PostgreSQL's settings name; `null` until the server has been asked. `load` identifies the server's start or reload that they
-   * belong to: it is the value of `#serverConfigVersion()` when the server was asked.
-   */
-  #serverFiles: (Snapshot & { readonly load: string }) | null = null
+  /** The files that PostgreSQL's settings name; `null` until the server has been asked. */
+  #serverFiles: (Snapshot & { readonly configVersion: string }) | null = null
   /** The files that need no reload, and so are read again for each check. */
   #filesWithoutReload = NOTHING
   readonly #changes = new Mutex()
@@ -118,14 +114,15 @@ export class CertificateKeeper implements CertificateApi {
   }
 
   async #check(signal: AbortSignal): Promise<TaskOutcome> {
-    const load = this.#serverConfigVersion()
-    if (load !== null && load !== this.#serverFiles?.load) await this.#askServer(load, signal)
+    const configVersion = this.#serverConfigVersion()
+    if (configVersion !== null && configVersion !== this.#serverFiles?.configVersion)
+      await this.#askServer(configVersion, signal)
     await this.#rereadFilesWithoutReload()
     this.#reportProblems()
     return {}
   }
 
-  async #askServer(load: string, signal: AbortSignal): Promise<void> {
+  async #askServer(configVersion: string, signal: AbortSignal): Promise<void> {
     const outcome = await this.#parts.server.sql.query(TLS_SETTINGS, [], signal)
     const parameters = outcome.kind === 'rows' ? (outcome.rows[0]?.['settings'] as Json) : null
     const section = at(this.#parts.document(), ['postgresql'])
@@ -135,7 +132,7 @@ export class CertificateKeeper implements CertificateApi {
     const trusted = authority === '' ? [] : [{ setting: 'ssl_ca_file', file, isAuthority: true, needsReload: true }]
     this.#serverFiles = {
       ...(await snapshotOf(certificateUses({ postgresql: { ...section, parameters } }), trusted)),
-      load,
+      configVersion,
     }
   }
 

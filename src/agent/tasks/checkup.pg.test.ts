@@ -9,6 +9,7 @@ import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { Scheduler } from '../../ports/scheduler.ts'
 import { Checkups } from './checkup.ts'
+import { FileCheck } from './file-check.ts'
 
 const signal = new AbortController().signal
 let cluster: TestCluster
@@ -31,8 +32,10 @@ function checkups(dynamic: JsonObject = {}): Pick<Checkups, 'checkup'> & Pick<Sc
   const config = { ...agent.config(), ...off, store: { kind: 'etcd3', section: {} }, local: {} }
   const runTask: Scheduler['run'] = (name) => tasks.run(name)
   const parts = { ha: { ...agent, memory }, config: () => config, server: { ports: agent }, wake() {}, runTask, signal }
-  const made = new Checkups(parts as unknown as ConstructorParameters<typeof Checkups>[0])
-  const tasks = new Scheduler({ checkup: made.serverJob, accessFiles: made.accessFilesJob }, { ...agent, signal })
+  const files = new FileCheck(parts as unknown as ConstructorParameters<typeof FileCheck>[0])
+  const rehearsal = { tryNow: async () => [] }
+  const made = new Checkups({ ...parts, files, rehearsal } as unknown as ConstructorParameters<typeof Checkups>[0])
+  const tasks = new Scheduler({ checkup: made.job, accessFiles: files.job }, { ...agent, signal })
   return { checkup: () => made.checkup(), afterCycle: () => tasks.afterCycle() }
 }
 

@@ -6,7 +6,7 @@ import { doctorFinding } from '../../cluster/problems/doctor.ts'
 import { connectionRemedy } from '../../cluster/problems/known-errors.ts'
 import type { Observed } from '../../cluster/reports/member-problem.ts'
 import { AMCHECK_SINCE, type CheckingProgram } from '../../cluster/reports/missing-program.ts'
-import { BY_ROLE, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
+import type { RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { isObject } from '../../cluster/text/json.ts'
@@ -14,26 +14,18 @@ import type { Config } from '../../config/types.ts'
 import { realHostProbes } from '../../config/validation/world.ts'
 import type { Ha } from '../../ha/world.ts'
 import type { Checkup, LatentFault, ServerCheckup } from '../../ports/checkup.ts'
-import type { Insight } from '../../ports/insight.ts'
-import { type Job, type RunTask, type TaskOutcome } from '../../ports/scheduler.ts'
-import { withIncludes } from '../../postgres/configuration/files/main-file.ts'
-import { fileFingerprint } from '../../postgres/configuration/files/managed-files.ts'
+import type { Job, RunTask, TaskOutcome } from '../../ports/scheduler.ts'
 import { queryOnce, type SqlOutcome } from '../../postgres/connection/sql.ts'
 import { UpstreamQueries } from '../../postgres/connection/upstream.ts'
-import { autoConfPath, mainFilePath } from '../../postgres/files.ts'
-import { accessRulesDigest, hasAccessByRole } from '../../postgres/monitoring/access-rules.ts'
 import { checkServer } from '../../postgres/monitoring/checkup.ts'
 import { exposures, latentFaults } from '../../postgres/monitoring/latent-faults.ts'
-import { accessFileFaults, parameterFileFaults } from '../../postgres/monitoring/unloadable-files.ts'
 import type { LocalPostgres } from '../../postgres/postgres.ts'
-import { confirmedErrors } from '../../postgres/tools/binary-facts.ts'
-import { Commands } from '../../postgres/tools/command-runner.ts'
 import { outranks } from '../../system/priority.ts'
 import { hasGuard } from '../guard.ts'
 import { HostMeter } from '../host.ts'
 import { missingProtections } from '../protections.ts'
-import { PeerPorts } from './peer-ports.ts'
-import { Rehearsal } from './rehearsal.ts'
+import type { FileCheck } from './file-check.ts'
+import type { Rehearsal } from './rehearsal.ts'
 
 /** A login costs the agent some 10 ms of CPU, so this pause per database keeps the checkup near 0.1 % with any number of databases. */
 const PER_DATABASE_MS = 10_000
@@ -41,51 +33,30 @@ const QUERY_LIMIT_MS = 10_000
 
 interface Parts {
   readonly ha: Pick<Ha, 'name' | 'clock' | 'problems' | 'memory' | 'log'>
-  readonly ask: Insight['ask']
-  readonly roundTripMs: () => number
+  readonly files: FileCheck
+  readonly rehearsal: Pick<Rehearsal, 'tryNow'>
   readonly config: () => Config
   readonly server: LocalPostgres
   /** Starts a cycle, which publishes the member key. */
   readonly wake: () => void
-  /** Why the agent could not lock its code in memory; `null`: there was no refusal. */
-  readonly lockRefusal: string | null
+  readonly whyCodeIsPageable: string | null
   readonly runTask: RunTask
   readonly signal: AbortSignal
 }
 
 /**
- * Checks this member for `matriarchctl doctor`, and runs two background tasks. `serverJob` looks for missing libraries and changed collations, which
- * make a member unfit to lead. `accessFilesJob` looks for errors in pg_hba.conf and the parameter files, which would fail the next start. The class
- * also owns `peerPorts` and `rehearsal`, the objects of two more background tasks. A job's `key` is `null` while it cannot run, and a new key makes
- * it due.
+ * Checks this member for `matriarchctl doctor`. As a background task it looks for missing libraries and changed collations, which make a member
+ * unfit to lead.
  */
 export class Checkups {
-  readonly peerPorts: PeerPorts
-  readonly rehearsal: Rehearsal
   readonly #parts: Parts
-  /**
-   * The `paths` of the parameter files at the last check, and a fingerprint (`mark`) of those files and of the last reload, or `null` unless that
-   * check found them free of faults.
-   */
-  #lastCleanFileCheck: { readonly paths: readonly string[]; readonly mark: string } | null = null
   /** The result of the last checkup, or why it failed. */
   #lastCheckup: ServerCheckup | string = 'it has not been checked'
   #awaitsFirstCheckup = true
-  #rulesDigest: string | undefined
   #repositoryRead: Promise<Checkup['repository']> | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
-    this.peerPorts = new PeerPorts(parts)
-    this.rehearsal = new Rehearsal({ ...parts, sql: parts.server.ports.sql })
-  }
-
-  /**
-   * A digest of the access rules, by which members' rules are compared, or `BY_ROLE` if they depend on the role. The
-   * member key publishes it as `access_rules`.
-   */
-  get accessRules(): string | undefined {
-    return hasAccessByRole(this.#parts.config().postgresql) ? BY_ROLE : this.#rulesDigest
   }
 
   /** Until a checkup has succeeded, the absence of a problem says nothing about this member. */
@@ -94,65 +65,12 @@ export class Checkups {
   }
 
   /** The checkup's schedule starts again with each new postmaster. */
-  readonly serverJob: Job = {
+  readonly job: Job = {
     key: () => {
       const { postgres } = this.#parts.server.ports
       return postgres.state === 'running' ? String(postgres.current()?.pid) : null
     },
     run: (signal) => this.#checkServer(signal),
-  }
-
-  /**
-   * The files are checked after each reload, and for as long as they have a fault. A reload that PostgreSQL ignores because of a
-   * misspelled parameter does not change pg_conf_load_time(), so a change of a parameter file starts the check too.
-   */
-  readonly accessFilesJob: Job = {
-    key: () => {
-      const { postgres, sql } = this.#parts.server.ports
-      if (postgres.state !== 'running') return null
-      return sql.heartbeat.isOpen ? String(sql.lastObserved?.configurationLoadedAt) : null
-    },
-    run: (signal) => this.#checkFiles(signal),
-  }
-
-  /**
-   * Reports what PostgreSQL could not load from its access files and parameter files. The check is skipped if the last one found no fault, and there
-   * was neither a reload nor an edit of a parameter file since.
-   */
-  async #checkFiles(signal: AbortSignal): Promise<TaskOutcome> {
-    const { ha, config, server } = this.#parts
-    const { sql } = server.ports
-    const fingerprintOf = async (paths: readonly string[]): Promise<string> =>
-      [sql.lastObserved?.configurationLoadedAt, ...(await Promise.all(paths.map(fileFingerprint)))].join(' ')
-    const last = this.#lastCleanFileCheck
-    // The record is compared again after the `await`, because `#checkServer` may have cleared it meanwhile to force a check.
-    if (last && last.mark === (await fingerprintOf(last.paths)) && last === this.#lastCleanFileCheck) return {}
-    const paths = await withIncludes([mainFilePath(config()), autoConfPath(config())])
-    const mark = await fingerprintOf(paths)
-    const ask = (text: string): Promise<SqlOutcome> => sql.query(text, [], signal)
-    const accessFaults = await accessFileFaults(ask, sql.serverVersion)
-    this.#rulesDigest = (await accessRulesDigest(ask, config().postgresql)) ?? this.#rulesDigest
-    if (accessFaults === null) return { failed: true }
-    const tools = { commands: new Commands(config, ha.clock), clock: ha.clock }
-    // `confirmedErrors` drops those errors of pg_file_settings that would not fail a start. A list of faults is `null` if it could not be read.
-    const parameterFaults = await parameterFileFaults(
-      (text) =>
-        queryOnce(
-          { connector: sql.connector, clock: ha.clock },
-          sql.superuserKeywords,
-          { sql: text, limitMs: QUERY_LIMIT_MS },
-          signal,
-        ),
-      (errors) => confirmedErrors(errors, config().postgresql.dataDir, tools, signal),
-    )
-    this.#lastCleanFileCheck = accessFaults.length === 0 && parameterFaults?.length === 0 ? { paths, mark } : null
-    const refused = ha.problems.factsOf('parameter_refused')
-    const isReportedElsewhere = (fault: string): boolean =>
-      refused?.case === 'broken_files' && refused.faults.some((known) => known.endsWith(fault))
-    const faults = [...accessFaults, ...(parameterFaults ?? []).filter((fault) => !isReportedElsewhere(fault))]
-    const ignoresReloads = parameterFaults?.some((fault) => /unrecognized|syntax error|could not open/.test(fault))
-    const problem = faults.length === 0 ? null : { faults, ignoresReloads: ignoresReloads ?? false }
-    return { problem, failed: parameterFaults === null && accessFaults.length === 0 }
   }
 
   /** Runs the checks now, and returns this member's report for `doctor`. Concurrent calls share one read of the backup repository. */
@@ -187,7 +105,7 @@ export class Checkups {
     this.#lastCheckup = typeof outcome === 'string' ? outcome : outcome.found
     if (typeof outcome === 'string') return { failed: true }
     const before = problems.list
-    this.#lastCleanFileCheck = null
+    this.#parts.files.forgetResult()
     await runTask('accessFiles')
     const warn = (text: string): void => log.warning(`Checkup: ${text}`)
     const { libraries, collations } = checkupDefects(outcome.found, outcome.collationVersions)
@@ -223,9 +141,9 @@ export class Checkups {
 
   /** Finds the faults that do no harm yet, but would at a restart, in a failover or under load. */
   async #latentFaults(): Promise<readonly LatentFault[]> {
-    const { ha, config, server, signal, lockRefusal } = this.#parts
+    const { ha, config, server, signal, whyCodeIsPageable } = this.#parts
     const postmaster = server.ports.postgres.current()
-    const missing = missingProtections({ outranksServer: postmaster && outranks(postmaster.pid), lockRefusal })
+    const missing = missingProtections({ outranksServer: postmaster && outranks(postmaster.pid), whyCodeIsPageable })
     const { connector, superuserKeywords } = server.ports.sql
     const ask = (sql: string): Promise<SqlOutcome> =>
       queryOnce({ connector, clock: ha.clock }, superuserKeywords, { sql, limitMs: QUERY_LIMIT_MS }, signal)
@@ -237,7 +155,7 @@ export class Checkups {
   async #tryLogins(): Promise<readonly LatentFault[]> {
     const { ha, config, server, signal } = this.#parts
     const { name, postgresql } = config()
-    const logins = await this.rehearsal.tryNow()
+    const logins = await this.#parts.rehearsal.tryNow()
     const { view } = ha.memory.store
     if (!view) return []
     const questions = new UpstreamQueries({ config, connector: server.ports.sql.connector, clock: ha.clock })
@@ -258,8 +176,9 @@ export class Checkups {
         return [doctorFinding('not_checked', { what, advice: connectionRemedy(error) ?? 'Check again.' })]
       }
       const member = memberNamed(view, peer)
-      // `ageMs` is `null` if no replication login to that member was attempted. The rewind login to the leader is left to `#tryRewindLogin`.
-      const needsRewind = postgresql.useRewind && member && ageMs !== null && peer !== lockOwner(view)
+      const wasTried = ageMs !== null
+      // The rewind login to the leader is left to `#tryRewindLogin`.
+      const needsRewind = postgresql.useRewind && member && wasTried && peer !== lockOwner(view)
       const refusal = needsRewind ? await questions.loginRefusalOf({ kind: 'member', member }, 'rewind', signal) : null
       return [
         ...(outcome === 'refused' ? [refused('replication', peer, error)] : []),

@@ -29,13 +29,13 @@ export interface Parts {
 
 export class DefaultReplication {
   readonly #parts: Parts
-  /** The server's last answer, which also shows what ALTER SYSTEM has set. */
-  #server: CommitSettings | null = null
+  /** As the server last gave them, so they also show what ALTER SYSTEM has set. */
+  #commitSettings: CommitSettings | null = null
   #isFar = false
   /** The leader to which a short round trip was measured. A longer one later is congestion, which must not take the second copy away. */
   #nearLeader: string | null = null
-  /** When each member was last seen without its consent. It is remembered, because a member's key is gone while its agent restarts. */
-  readonly #dissent = new Map<string, Instant>()
+  /** By member. It is remembered, because a member's key is gone while its agent restarts. */
+  readonly #lastWithoutConsent = new Map<string, Instant>()
   #agreedSince: Instant | null = null
   /** The leader's last verdict, which stays while the standbys are down. Without one, the slot of an absent member holds the conversion back. */
   #wouldEndFailovers: boolean | null = null
@@ -48,11 +48,11 @@ export class DefaultReplication {
   get consent(): string | undefined {
     const { name, memory, postgres } = this.#parts.ha()
     if (!namesNoMode(memory.store.dynamicConfig)) return undefined
-    if (this.#server?.standbyNames) return 'synchronous_standby_names'
-    const isKnown = this.#server !== null || postgres.state !== 'running'
+    if (this.#commitSettings?.standbyNames) return 'synchronous_standby_names'
+    const isKnown = this.#commitSettings !== null || postgres.state !== 'running'
     const { view, owner, dynamicConfig } = memory.store
-    const hasAbsent = view !== null && view.status.retainSlots.length > view.members.length
-    const obstacle = owner === name && (this.#wouldEndFailovers ?? hasAbsent) ? 'standbys' : null
+    const hasAbsentMember = view !== null && view.status.retainSlots.length > view.members.length
+    const obstacle = owner === name && (this.#wouldEndFailovers ?? hasAbsentMember) ? 'standbys' : null
     return ownChoice(this.#parts.config().local, dynamicConfig) ?? obstacle ?? (isKnown ? 'ready' : undefined)
   }
 
@@ -67,7 +67,7 @@ export class DefaultReplication {
       return {}
     const isDelayed =
       setsParameter(this.#parts.config().postgresql.section, DELAY) ||
-      (!standbyCluster && this.#server?.applyDelayMs !== undefined)
+      (!standbyCluster && this.#commitSettings?.applyDelayMs !== undefined)
     // A user who has turned strict mode on since the conversion needs the far standbys.
     const isFar = origin === 'converted' && this.#isFar && !(synchronousDefault && synchronousModeStrict)
     return isDelayed || isFar ? { nosync: true } : {}
@@ -77,19 +77,20 @@ export class DefaultReplication {
     const ha = this.#parts.ha()
     const { view, dynamicConfig } = ha.memory.store
     if (view && isLeader(ha) && withAdoptedMode(dynamicConfig)) return this.#takeOverStandbyNames(view, signal)
-    const isPending = namesNoMode(dynamicConfig)
-    if (!isPending) this.#agreedSince = null
-    if (!view || (!isPending && ha.memory.settings.synchronousDefault === null)) return {}
+    const awaitsConversion = namesNoMode(dynamicConfig)
+    if (!awaitsConversion) this.#agreedSince = null
+    if (!view || (!awaitsConversion && ha.memory.settings.synchronousDefault === null)) return {}
     const before = JSON.stringify([this.consent, this.tags])
-    this.#noteDistance(view)
+    this.#updateIsFar(view)
     if (isLeader(ha)) this.#wouldEndFailovers = wouldEndFailovers(view, ha.name) ?? this.#wouldEndFailovers
-    if (isPending || !isLeader(ha)) this.#server = (await ha.sql.commitSettings?.(signal)) ?? this.#server
+    if (awaitsConversion || !isLeader(ha))
+      this.#commitSettings = (await ha.sql.commitSettings?.(signal)) ?? this.#commitSettings
     if (JSON.stringify([this.consent, this.tags]) !== before) ha.wake()
-    return isPending && this.#isDue(view) ? this.#convert(view, signal) : {}
+    return awaitsConversion && this.#isConversionDue(view) ? this.#convert(view, signal) : {}
   }
 
   /** Until the round trip is measured, as after a start of the agent, a synchronous standby stays one and no other becomes one. */
-  #noteDistance(view: ClusterView): void {
+  #updateIsFar(view: ClusterView): void {
     const [{ name }, leader] = [this.#parts.ha(), lockOwner(view)]
     if (leader === null) return
     const ms = leader === name ? 0 : this.#parts.roundTrips()[leader]
@@ -98,16 +99,17 @@ export class DefaultReplication {
   }
 
   /** All members have to agree for `ttl`, because after a start or a wipe of the DCS some have not written their keys yet. */
-  #isDue({ members, failover }: ClusterView): boolean {
+  #isConversionDue({ members, failover }: ClusterView): boolean {
     const ha = this.#parts.ha()
     const [{ settings }, now] = [ha.memory, ha.clock.now()]
     for (const member of members)
-      if (consents(member)) this.#dissent.delete(member.name)
-      else this.#dissent.set(member.name, now)
+      if (consents(member)) this.#lastWithoutConsent.delete(member.name)
+      else this.#lastWithoutConsent.set(member.name, now)
     const keptMs = Math.max(settings.memberSlotsTtlMs, settings.ttlMs)
-    for (const [name, at] of this.#dissent) if (elapsedMs(at, now) > keptMs) this.#dissent.delete(name)
+    for (const [name, at] of this.#lastWithoutConsent)
+      if (elapsedMs(at, now) > keptMs) this.#lastWithoutConsent.delete(name)
     const isCalm = !settings.paused && !settings.clusterSwap && !ha.actions.running && !failover?.candidate
-    const isAgreed = this.#dissent.size === 0 && this.consent === 'ready' && ha.postgres.state === 'running'
+    const isAgreed = this.#lastWithoutConsent.size === 0 && this.consent === 'ready' && ha.postgres.state === 'running'
     this.#agreedSince = isLeader(ha) && isCalm && isAgreed ? (this.#agreedSince ?? now) : null
     return elapsedMs(this.#agreedSince ?? now, now) >= settings.ttlMs
   }
@@ -164,7 +166,7 @@ function wouldEndFailovers({ members }: ClusterView, leader: string): boolean | 
   return standbys.some(({ data }) => !isNofailover(data.tags)) ? !standbys.some(wouldVote) : null
 }
 
-/** Patroni and earlier releases publish no consent. */
+/** Patroni and 5.6 publish no consent. */
 function consents({ data }: Member): boolean {
   return data.raw[CONVERSION_KEY] === 'ready'
 }

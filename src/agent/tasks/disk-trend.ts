@@ -10,21 +10,21 @@ interface ForecastSettings {
   /** Each span of recent samples gives one forecast, and the earliest forecast counts. */
   readonly spansMs: readonly number[]
   /** A forecast reaches at most this many times as far ahead as the samples reach back. */
-  readonly ahead: number
+  readonly maxAheadFactor: number
   /** If the free space fell within this many samples and has stayed level since, that was a single burst and gives no forecast. */
   readonly burstSamples?: number
 }
 
 /**
  * The settings of the forecast for a disk that fills steadily. The 30-minute span shows what fills the disk now, and the 6-hour span a slow trend.
- * `leastMs` and `burstSamples` make the forecast ignore a checkpoint, a sort or a backup. `ahead` keeps a bulk load of ten minutes from predicting a
+ * `leastMs` and `burstSamples` make the forecast ignore a checkpoint, a sort or a backup. `maxAheadFactor` keeps a bulk load of ten minutes from predicting a
  * full disk tomorrow.
  */
 const STEADY_GROWTH: ForecastSettings = {
   everyMs: MINUTE_MS,
   leastMs: 10 * MINUTE_MS,
   spansMs: [30 * MINUTE_MS, 360 * MINUTE_MS],
-  ahead: 24,
+  maxAheadFactor: 24,
   burstSamples: 5,
 }
 /**
@@ -35,7 +35,7 @@ export const RETAINED_WAL_FORECAST: ForecastSettings = {
   everyMs: 1000,
   leastMs: 2000,
   spansMs: [5 * MINUTE_MS],
-  ahead: Number.POSITIVE_INFINITY,
+  maxAheadFactor: Number.POSITIVE_INFINITY,
 }
 
 interface Sample {
@@ -78,7 +78,7 @@ export class DiskTrend {
 function forecast(
   samples: readonly Sample[],
   last: Sample,
-  { leastMs, ahead, burstSamples }: ForecastSettings,
+  { leastMs, maxAheadFactor, burstSamples }: ForecastSettings,
 ): number | null {
   const [first] = samples
   const sampledMs = first ? elapsedMs(first.at, last.at) : 0
@@ -97,7 +97,7 @@ function forecast(
   const hasRecovered = level(first) - level(last) < (-bytesPerMs * sampledMs) / 2
   if (burstSamples && [isPastBurst, haveBurstsEnded].some((isOver) => isOver(samples.map(level), burstSamples)))
     return null
-  return bytesPerMs < 0 && !hasRecovered && fullInMs < sampledMs * ahead ? Math.round(fullInMs) : null
+  return bytesPerMs < 0 && !hasRecovered && fullInMs < sampledMs * maxAheadFactor ? Math.round(fullInMs) : null
 }
 
 /**

@@ -1,8 +1,14 @@
 import { randomUUID } from 'node:crypto'
-import { watchingAnswer, witnessAddress } from '../../cluster/keys/peer-lease.ts'
+import {
+  type PeerLeaseAnswer,
+  type PeerLeaseRequest,
+  watchingAnswer,
+  witnessAddress,
+} from '../../cluster/keys/peer-lease.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import type { PeerLeasePorts } from '../../ha/fast-failover/context.ts'
+import type { MemberReply } from '../../ports/insight.ts'
 import type { PeerGuard } from '../../ports/peer-lease.ts'
 import { hasGuard } from '../guard.ts'
 import type { AgentParts } from '../parts.ts'
@@ -16,15 +22,16 @@ const TICKET = /^[\da-f-]{36}$/
  * heartbeats. Its messages go over the REST API, with the credentials of every request between members.
  */
 export function peerLeasePorts(
-  parts: Pick<AgentParts, 'settings' | 'store' | 'peers' | 'peerGuard' | 'timeGuard' | 'server'>,
+  parts: Pick<AgentParts, 'settings' | 'store' | 'peers' | 'guard' | 'server'>,
   virtualIp: VirtualAddress | null,
 ): PeerLeasePorts {
   const { settings, peers, store } = parts
+  const { peerGuard, timeGuard } = parts.guard
   const { guardSessions } = parts.server
   const isGuarded = hasGuard(settings.config)
   return {
     lock: store,
-    guard: virtualIp ? withVirtualIp(parts.peerGuard, virtualIp) : parts.peerGuard,
+    guard: virtualIp ? withVirtualIp(peerGuard, virtualIp) : peerGuard,
     // While the agent is away, the lease guard can renew the peer lease for a grace period by statements (echoes) on the voters' PostgreSQL.
     echoes: {
       // With a virtual IP no echo is opened, and the reason is returned. That IP expires while the agent is away, so
@@ -32,11 +39,11 @@ export function peerLeasePorts(
       open: async (member, terms) =>
         virtualIp
           ? 'the virtual IP expires while the agent is away'
-          : parts.peerGuard.addEcho(terms, () => guardSessions.logIn(member)),
+          : peerGuard.addEcho(terms, () => guardSessions.logIn(member)),
       inspect: (session, signal) => guardSessions.readActivity(session, signal),
       terminate: (session, signal) => guardSessions.terminate(session, signal),
     },
-    measureGuardMs: parts.timeGuard,
+    measureGuardMs: timeGuard,
     newTicket: randomUUID,
     localObstacle: () => localObstacle(settings.config, isGuarded),
     // Only an external DCS can be restored from a backup while the agents keep running. The built-in Raft runs inside the agents, so a restore
@@ -55,17 +62,20 @@ export function peerLeasePorts(
       const reply = await (['enroll', 'heartbeat', 'release'].includes(request.kind)
         ? peers.heartbeat(apiUrl, body, budget)
         : peers.ask(apiUrl, { method: 'POST', endpoint: 'peer-lease', body }, budget))
-      if (reply.kind === 'silent') return { kind: 'refused', reason: reply.reason }
-      // The answer must contain the ticket (the random ID of the voter's enrollment), because a proxy that answers 200 to everything has promised
-      // nothing. A voter adds "watching" to its ticket if it also watches the lease guard's echo session. An enrollment has no ticket yet, so any
-      // well-formed one counts.
-      if (request.kind === 'heartbeat' && reply.status === 200 && reply.body === watchingAnswer(request.ticket))
-        return { kind: 'granted', ticket: request.ticket, watchesEcho: true }
-      const isTicket = request.kind === 'enroll' ? TICKET.test(reply.body) : reply.body === request.ticket
-      if (reply.status === 200 && isTicket) return { kind: 'granted', ticket: reply.body }
-      return { kind: 'refused', reason: `HTTP ${reply.status} ${inOneLine(reply.body, 100)}` }
+      return answerIn(reply, request)
     },
   }
+}
+
+/** An answer counts only with the voter's ticket, because a proxy that answers 200 to everything has promised nothing. */
+function answerIn(reply: MemberReply, request: PeerLeaseRequest): PeerLeaseAnswer {
+  if (reply.kind === 'silent') return { kind: 'refused', reason: reply.reason }
+  if (request.kind === 'heartbeat' && reply.status === 200 && reply.body === watchingAnswer(request.ticket))
+    return { kind: 'granted', ticket: request.ticket, watchesEcho: true }
+  // An enrollment has no ticket yet, so any well-formed one counts.
+  const isTicket = request.kind === 'enroll' ? TICKET.test(reply.body) : reply.body === request.ticket
+  if (reply.status === 200 && isTicket) return { kind: 'granted', ticket: reply.body }
+  return { kind: 'refused', reason: `HTTP ${reply.status} ${inOneLine(reply.body, 100)}` }
 }
 
 /** Wraps the guard of the peer lease, so that the virtual IP expires together with that lease. */

@@ -5,10 +5,8 @@
 import { NodeKeeper } from '../../citus/node-keeper.ts'
 import { CoordinatorNotifier } from '../../citus/worker.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { storePrefix } from '../../config/sections/section-store.ts'
 import type { Config } from '../../config/types.ts'
-import type { Store, StoreIdentity } from '../../dcs/tree/store.ts'
-import { isLeader } from '../../ha/lease/lease.ts'
+import type { Store } from '../../dcs/tree/store.ts'
 import type { Ha } from '../../ha/world.ts'
 import { type Coordinator, type CoordinatorApi, NO_COORDINATOR } from '../../ports/citus.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
@@ -16,6 +14,8 @@ import type { StoreOutcome } from '../../ports/dcs.ts'
 import type { Insight } from '../../ports/insight.ts'
 import type { Log } from '../../ports/log.ts'
 import type { LocalPostgres } from '../../postgres/postgres.ts'
+import { whyNotReady } from '../dcs-client.ts'
+import { leadsAsRunningPrimary } from '../ha-facts.ts'
 
 /** A member's work for the Citus formation in which its cluster is a group. */
 export interface Formation {
@@ -25,27 +25,30 @@ export interface Formation {
   readonly api: CoordinatorApi | null
   /** The REST URLs of the members of all groups, or none while the DCS does not answer. */
   members(budget: Budget): Promise<readonly string[]>
-  /** The agent calls this after each cycle. On the coordinator's leader it starts a reconciliation of `pg_dist_node` with the DCS. */
-  notice(): void
+  /** On the coordinator's leader, starts a reconciliation of `pg_dist_node` with the DCS. */
+  afterCycle(): void
   /** The local configuration was read again. */
   reload(storeSection: JsonObject): void
   end(): Promise<void>
 }
 
-export const NO_FORMATION: Formation = {
+const NO_FORMATION: Formation = {
   coordinator: NO_COORDINATOR,
   api: null,
   members: async () => [],
-  notice: () => {},
+  afterCycle: () => {},
   reload: () => {},
   end: async () => {},
 }
+
+const COORDINATOR_GROUP = 0
+const ALL_GROUPS = null
 
 interface Parts {
   readonly config: Config
   readonly clock: Clock
   /** Opens a DCS client for the keys of other groups. */
-  readonly open: (place: Pick<StoreIdentity, 'group' | 'prefix'>) => Store
+  readonly open: (group: number | typeof ALL_GROUPS) => Store
   readonly server: LocalPostgres
   /** Sends a request to another agent's REST API. */
   readonly ask: Insight['ask']
@@ -58,18 +61,17 @@ interface Parts {
 export function formationOf(parts: Parts): Formation {
   const { citus } = parts.config
   if (!citus) return NO_FORMATION
-  return citus.group === 0 ? asCoordinator(parts, citus.database) : asWorker(parts, citus.group)
+  return citus.group === COORDINATOR_GROUP ? asCoordinator(parts, citus.database) : asWorker(parts, citus.group)
 }
 
-function asCoordinator({ config, clock, open, server, log, ha }: Parts, database: string): Formation {
-  // `group: null` opens the keys of all groups.
-  const store = connectedOnFirstUse(open({ group: null, prefix: storePrefix(config.namespace, config.scope, null) }))
+function asCoordinator({ clock, open, server, log, ha }: Parts, database: string): Formation {
+  const store = connectedOnFirstUse(open(ALL_GROUPS))
   const keeper = new NodeKeeper({
     clock,
     log,
     connect: () => server.nodeTable(database),
     groups: (budget) => store.ask(budget, (one) => one.loadGroups(budget)),
-    leads: () => isWritable(ha()),
+    leads: () => leadsAsRunningPrimary(ha()),
     retryTimeoutMs: () => ha().memory.settings.retryTimeoutMs,
     report: (problem) => void ha().problems.report('citus_nodes', problem, (text) => log.error(text)),
   })
@@ -77,7 +79,7 @@ function asCoordinator({ config, clock, open, server, log, ha }: Parts, database
     coordinator: NO_COORDINATOR,
     api: keeper,
     members: (budget) => membersIn(store, budget),
-    notice: () => keeper.afterCycle(),
+    afterCycle: () => keeper.afterCycle(),
     reload: (section) => store.reload(section),
     end: async () => {
       keeper.end()
@@ -87,8 +89,8 @@ function asCoordinator({ config, clock, open, server, log, ha }: Parts, database
 }
 
 function asWorker({ config, clock, open, ask, log, ha }: Parts, group: number): Formation {
-  const store = connectedOnFirstUse(open({ group: 0, prefix: storePrefix(config.namespace, config.scope, 0) }))
-  const groups = connectedOnFirstUse(open({ group: null, prefix: storePrefix(config.namespace, config.scope, null) }))
+  const store = connectedOnFirstUse(open(COORDINATOR_GROUP))
+  const groups = connectedOnFirstUse(open(ALL_GROUPS))
   const notifier = new CoordinatorNotifier({
     clock,
     log,
@@ -102,7 +104,7 @@ function asWorker({ config, clock, open, ask, log, ha }: Parts, group: number): 
     coordinator: notifier,
     api: null,
     members: (budget) => membersIn(groups, budget),
-    notice: () => {},
+    afterCycle: () => {},
     reload: (section) => {
       store.reload(section)
       groups.reload(section)
@@ -115,11 +117,6 @@ async function membersIn(store: ReturnType<typeof connectedOnFirstUse>, budget: 
   const read = await store.ask(budget, (one) => one.loadGroups(budget))
   const views = read.kind === 'done' ? [...read.value.values()] : []
   return views.flatMap(({ members }) => members.flatMap(({ data }) => data.apiUrl ?? []))
-}
-
-function isWritable(ha: Pick<Ha, 'memory' | 'clock' | 'postgres'>): boolean {
-  const { postgres } = ha
-  return isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running'
 }
 
 /** Wraps a DCS client so that it connects on first use. */
@@ -135,7 +132,7 @@ function connectedOnFirstUse(store: Store): {
       const started = await start
       if (started.kind === 'ready') return question(store)
       start = null
-      return { kind: 'unknown', reason: started.kind === 'fatal' ? started.text : started.reason }
+      return { kind: 'unknown', reason: whyNotReady(started) }
     },
     reload: (section) => store.reload(section),
     close: () => store.close(),

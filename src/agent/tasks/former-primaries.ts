@@ -8,6 +8,7 @@ import type { Ha } from '../../ha/world.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Insight, StrayPrimary } from '../../ports/insight.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
+import { latestView } from '../ha-facts.ts'
 
 /** An entry expires this long after the DCS or the server last reported it as a primary. Later, another server may have its address. */
 const REMEMBERED_MS = 600_000
@@ -29,7 +30,7 @@ export interface PrimarySearch {
 
 export function primarySearch({ name, identity, memory, clock, recovery }: Ha, ask: Insight['ask']): PrimarySearch {
   return {
-    view: memory.store.view ?? memory.store.lastLeaderView ?? EMPTY_VIEW,
+    view: latestView({ memory }) ?? EMPTY_VIEW,
     self: { ...identity(), name },
     clock,
     ask,
@@ -75,13 +76,12 @@ export class FormerPrimaries {
  */
 async function checkStillPrimary(member: Member, search: PrimarySearch, budget: Budget): Promise<StrayPrimary | null> {
   const { view, self } = search
-  const { name, data } = member
-  const address = hostPortOfUrl(data.connUrl) ?? ''
-  // `listed` has the addresses that belong to this member name now, and `data` those of the remembered server.
-  const listed = name === self.name ? self : memberNamed(view, name)?.data
-  if (listed && isOnAnotherHost(data, listed)) {
+  const { name, data: remembered } = member
+  const address = hostPortOfUrl(remembered.connUrl) ?? ''
+  const present = name === self.name ? self : memberNamed(view, name)?.data
+  if (present && isOnAnotherHost(remembered, present)) {
     const [former, current] = await Promise.all(
-      [data, listed].map((one) => primaryStartTimeAt(one, name, search, budget)),
+      [remembered, present].map((one) => primaryStartTimeAt(one, name, search, budget)),
     )
     // The postmasters' start times are compared, because the member's old and new address may lead to the same server.
     return former && former !== current ? { name, address, isNamesake: true } : null

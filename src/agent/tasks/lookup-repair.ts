@@ -1,6 +1,7 @@
 import { ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
 import { FIND_LEAKY_LOOKUP, installLookupSql } from '../../cluster/connections/router-lookup.ts'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
 import type { Ha } from '../../ha/world.ts'
@@ -58,11 +59,12 @@ export function lookupRepair(ha: Ha, sql: SqlSessions, askMember: Insight['ask']
   return { key: () => (mayRepair() ? 'primary' : null), run }
 }
 
-/** @param body an answer to `GET /activity` */
-function networkUsers(body: string): readonly string[] {
-  const document = parseJson(body)
-  const list = isObject(document) && isObject(document['sessions']) ? document['sessions']['sessions'] : null
-  return (Array.isArray(list) ? list : []).flatMap((one) =>
-    isObject(one) && one['client'] && typeof one['user'] === 'string' ? [one['user']] : [],
-  )
+/** The part of `GET /activity` that names users. `SessionList` would cut the list, and alter a name with control characters. */
+const Logins = s.lazy(() =>
+  s.object({ sessions: s.object({ sessions: s.listOf(s.object({ client: s.nonEmptyText, user: s.text })) }) }),
+)
+
+/** The users of the sessions that do not come over a Unix socket. */
+function networkUsers(activity: string): readonly string[] {
+  return s.read(Logins, parseJson(activity))?.sessions.sessions.map(({ user }) => user) ?? []
 }

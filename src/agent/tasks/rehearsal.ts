@@ -39,8 +39,8 @@ interface Peer {
   last: TrialLoginResult
   triedAt: Instant | null
   dueAt: Instant
-  /** How often in a row the outcome of the login has repeated itself. Passed logins count too, but only a failure gets a backoff from it. */
-  failures: number
+  /** How often in a row the login has had the same outcome. */
+  repeats: number
   running: Promise<void> | null
   /** What can cure a refusal, as it was last seen: the dynamic configuration, and whether this member streams from the peer. */
   circumstances?: string
@@ -112,7 +112,7 @@ export class Rehearsal {
     const peers = possibleUpstreams(view, name).map((member): Peer => {
       const known = this.#peers.get(member.name)
       if (known?.member.data.connUrl === member.data.connUrl) return Object.assign(known, { member })
-      return { member, last: NOT_TRIED, triedAt: null, dueAt, failures: 0, running: null }
+      return { member, last: NOT_TRIED, triedAt: null, dueAt, repeats: 0, running: null }
     })
     this.#peers = new Map(peers.map((peer) => [peer.member.name, peer]))
     return peers
@@ -125,7 +125,7 @@ export class Rehearsal {
     const before = peer.circumstances
     peer.circumstances = JSON.stringify([memory.store.view?.config?.document, this.#streamsFrom(peer.member)])
     if (peer.circumstances === before || before === undefined) return
-    peer.failures = 0
+    peer.repeats = 0
     peer.dueAt = later(clock.now(), APPLY_MS)
   }
 
@@ -139,10 +139,10 @@ export class Rehearsal {
     const [begunAt, before] = [clock.now(), peer.last]
     const trial = await this.#trial(peer.member)
     const isRepeated = trial.outcome === before.outcome && trial.isBadPassword === before.isBadPassword
-    peer.failures = isRepeated ? peer.failures + 1 : 0
+    peer.repeats = isRepeated ? peer.repeats + 1 : 0
     peer.last = trial
     peer.triedAt = trial === NOT_TESTABLE ? null : begunAt
-    peer.dueAt = later(begunAt, pauseAfter(trial, peer.failures))
+    peer.dueAt = later(begunAt, pauseAfter(trial, peer.repeats))
     if (trial.outcome === 'refused' && trial.error !== before.error)
       log.warning(`A new replication connection to ${peer.member.name} would fail: ${trial.error}`)
   }

@@ -4,6 +4,7 @@ import type { LongActionKind } from '../../cluster/reports/long-action.ts'
 import type { Ha } from '../../ha/world.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import type { WalKeeperHost } from '../../postgres/wal-space/keeper.ts'
+import { latestView } from '../ha-facts.ts'
 
 const STARTS: readonly LongActionKind[] = ['start-primary', 'start-replica', 'start-after-demotion', 'promote']
 
@@ -14,10 +15,7 @@ export function walWatch(
   raftGroup: () => RaftGroup | null,
 ): WalKeeperHost {
   return {
-    cluster: () => ({
-      view: memory.store.view ?? memory.store.lastLeaderView ?? EMPTY_VIEW,
-      settings: memory.settings,
-    }),
+    cluster: () => ({ view: latestView({ memory }) ?? EMPTY_VIEW, settings: memory.settings }),
     isRepairing: () => actions.running !== null && !STARTS.includes(actions.running.kind),
     // Only the built-in Raft knows which hosts belong to the cluster. While one of them is away, the slot may be its own.
     isOfRemovedMember: (slot) =>

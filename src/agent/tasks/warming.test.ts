@@ -92,7 +92,7 @@ test('a running replica is a candidate for warming unless it has the tag nofailo
 
 test('a standby reports why the leader gave it no list of hot blocks', async () => {
   for (const [reply, reason] of [
-    [{ kind: 'answered', status: 503, body: '{"state": "running"}' }, 'it runs Patroni or an older Matriarch'],
+    [{ kind: 'answered', status: 503, body: '{"state": "running"}' }, 'it runs Patroni'],
     [{ kind: 'answered', status: 409, body: 'no such file' }, 'no such file'],
     [{ kind: 'answered', status: 200, body: '[]' }, 'its answer cannot be understood'],
     [{ kind: 'silent', reason: 'refused' }, 'refused'],

@@ -12,7 +12,7 @@ import type { Ha } from '../../ha/world.ts'
 import { aborted, type Clock, withBudget } from '../../ports/clock.ts'
 import type { Insight } from '../../ports/insight.ts'
 import type { Log } from '../../ports/log.ts'
-import { type Job } from '../../ports/scheduler.ts'
+import type { Job } from '../../ports/scheduler.ts'
 import { type HotList, TOP_UP_MS, type WarmingApi, type Warmth } from '../../ports/warming.ts'
 import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import type { SqlSessions } from '../../postgres/sessions/sql-sessions.ts'
@@ -20,7 +20,7 @@ import { BufferList } from '../../postgres/warm/buffer-list.ts'
 import { DOCUMENT_MAX_BYTES, type HotBlocks, type HotFile, parseHotBlocks } from '../../postgres/warm/hot-blocks.ts'
 import { type LoadOptions, NORMAL_PACE, PageCache, SWITCHOVER_PACE } from '../../postgres/warm/page-cache.ts'
 import { PREWARM_OPTIONS, prewarm } from '../../postgres/warm/shared-buffers.ts'
-import { readKernelFile } from '../host.ts'
+import { readKernelFile } from '../../system/memory.ts'
 import { type CacheUse, cacheRoom } from './cache-room.ts'
 
 /** The pause after a round of warming is at least this many times the round's CPU time. */
@@ -216,8 +216,8 @@ export class Warming implements WarmingApi {
     const cannot = `${name} does not list its hot blocks`
     if (reply.kind === 'silent') return `${cannot}: ${reply.reason}`
     if (reply.status === 200) return parseHotBlocks(reply.body) ?? `${cannot}: its answer cannot be understood`
-    // Patroni and older releases treat an unknown path as a health check.
-    if (reply.status === 503 && reply.body.startsWith('{')) return `${cannot}: it runs Patroni or an older Matriarch`
+    // Patroni treats an unknown path as a health check.
+    if (reply.status === 503 && reply.body.startsWith('{')) return `${cannot}: it runs Patroni`
     return `${cannot}: ${reply.body.slice(0, 300)}`
   }
 

@@ -40,6 +40,7 @@ import {
 } from '../../upgrade/in-place/pg-upgrade.ts'
 import type { Server } from '../../upgrade/server.ts'
 import type { SettingsSource } from '../settings-source.ts'
+import { BinarySelector } from './binaries.ts'
 import {
   awaitRollbackReplica,
   endOfWal,
@@ -51,7 +52,6 @@ import {
   updateUpgradeRecord,
 } from './in-place-steps.ts'
 import { awaitReplay, beginLinkOffer, linkOwnFiles, noteReplicaUpgrade, startLinked } from './linking.ts'
-import { BinarySelector } from './programs.ts'
 
 interface Parts {
   readonly ha: Ha
@@ -89,7 +89,7 @@ const WAY_BACK_TAGS: Tags = { nostream: true, nofailover: true, noloadbalance: t
  */
 export class InPlaceUpgrade {
   readonly #parts: Parts
-  readonly #programs: BinarySelector
+  readonly #binaries: BinarySelector
   readonly #meter: ProgressMeter
   #view: ClusterView | null = null
   #isPreparing = false
@@ -104,11 +104,11 @@ export class InPlaceUpgrade {
    */
   #hasNoUpgrade = false
   /** The system identifier of the data from which this run of the agent has removed the list of links. */
-  #withdrawn: string | null = null
+  #offerWithdrawnFor: string | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
-    this.#programs = new BinarySelector(parts.settings, parts.log)
+    this.#binaries = new BinarySelector(parts.settings, parts.log)
     this.#meter = new ProgressMeter(parts.ha.clock)
   }
 
@@ -134,7 +134,7 @@ export class InPlaceUpgrade {
   }
 
   /** Begins this member's duty in the upgrade, if it has one now. Call it between cycles. */
-  async afterCycle(): Promise<void> {
+  async beginDueStep(): Promise<void> {
     const { actions, memory } = this.#parts.ha
     this.#view = memory.store.view ?? this.#view
     if (!this.#view || this.#isPreparing || actions.running?.kind === 'upgrade') return
@@ -151,9 +151,9 @@ export class InPlaceUpgrade {
 
   /** Removes the list of links and its pack once no replica needs them and every member runs. */
   async #withdrawSpentOffer({ members }: ClusterView, record: InPlaceRecord | null): Promise<void> {
-    if (!record || !isListSpent(record) || this.#withdrawn === record.new.system) return
+    if (!record || !isListSpent(record) || this.#offerWithdrawnFor === record.new.system) return
     if (members.some(({ data }) => data.state !== 'running')) return
-    this.#withdrawn = record.new.system
+    this.#offerWithdrawnFor = record.new.system
     await withdrawOffer(this.#dataDir).catch((error: unknown) => this.#parts.log.warning(errorText(error)))
   }
 
@@ -173,7 +173,7 @@ export class InPlaceUpgrade {
    * own data. Its server need not be running.
    */
   async #checkInstallation(generation: Generation, signal: AbortSignal): Promise<void> {
-    const target = await this.#programs.find(generation, signal)
+    const target = await this.#binaries.find(generation, signal)
     const lacked = await missingPreloadLibraries(this.#parts.server, target).catch(() => [])
     if (lacked.length > 0)
       throw new Error(`its PostgreSQL ${target.major} lacks preloaded libraries: ${lacked.join(', ')}`)
@@ -220,7 +220,7 @@ export class InPlaceUpgrade {
     const fitting =
       record &&
       (own === null ? generationInForce(record) : [record.old, record.new].find(({ system }) => system === own))
-    await this.#programs.use(fitting ?? null, this.#parts.signal)
+    await this.#binaries.use(fitting ?? null, this.#parts.signal)
     return own
   }
 
@@ -346,8 +346,8 @@ export class InPlaceUpgrade {
     await this.#runPhase(record, signal, async () => {
       if ((await peekSystemIdentifier(this.#dataDir)) !== record.old.system)
         throw new Error('it has other data than the record names')
-      const old = await this.#programs.find(record.old, signal)
-      const target = await this.#programs.find(record.new, signal)
+      const old = await this.#binaries.find(record.old, signal)
+      const target = await this.#binaries.find(record.new, signal)
       const place = new UpgradeFolder(this.#dataDir)
       // This clears up the work directory of an earlier attempt, if there is one. With `null`, that attempt's new cluster is discarded.
       await place.moveDataBack(null, ha.clock, signal)

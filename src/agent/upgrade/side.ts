@@ -1,4 +1,4 @@
-import { storePrefix } from '../../config/sections/section-store.ts'
+import { VERSION } from '../../cluster/version.ts'
 import { defaultUser } from '../../config/system-user.ts'
 import type { Config } from '../../config/types.ts'
 import { selectStore } from '../../dcs/select.ts'
@@ -14,6 +14,8 @@ import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { UpgradeKeeper } from '../../upgrade/moving/keeper.ts'
 import { sideServer } from '../../upgrade/moving/side-server.ts'
 import { type Rows, SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
+import { clientIdentity, whyNotReady } from '../dcs-client.ts'
+import { leadsAsRunningPrimary } from '../ha-facts.ts'
 
 /**
  * A logical upgrade replicates into a second cluster of the new version, and then moves the clients there. Each of the two clusters is a side, and is
@@ -26,7 +28,6 @@ interface Parts {
   readonly config: () => Config
   readonly server: LocalPostgres
   readonly routers: Pick<Routers, 'hold' | 'release'>
-  readonly userAgent: string
   readonly log: Log
   readonly onChange: () => void
 }
@@ -38,8 +39,7 @@ const OWN_SESSION_LIMIT_MS = 1_200_000
 /** Builds the task that does this cluster's part in a logical upgrade, with this agent's server, routers and DCS. */
 export function upgradeKeeper(parts: Parts): UpgradeKeeper {
   const { ha, config, log, routers, onChange } = parts
-  const { memory, clock, postgres } = ha
-  const dcsClientFor = dcsClientsByScope(parts)
+  const { memory, clock } = ha
   let wasOpen: boolean | undefined
   const keeper: UpgradeKeeper = new UpgradeKeeper({
     clock,
@@ -52,41 +52,27 @@ export function upgradeKeeper(parts: Parts): UpgradeKeeper {
       if (isOpen !== undefined && wasOpen === !isOpen && isLeader(ha)) journalAction(ha, 'admit clients', { isOpen })
       wasOpen = isOpen
     },
-    // Gives the keeper the DCS keys of either cluster, by its scope.
-    tree: dcsClientFor,
+    tree: dcsClientsByScope(parts),
     server: sideServer(ownServer(parts)),
     facts: () => ({
       scope: config().scope,
-      // The section `upgrade` of the dynamic configuration.
       section: memory.store.dynamicConfig['upgrade'],
-      leads: isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running',
+      leads: leadsAsRunningPrimary(ha),
     }),
   })
   return keeper
 }
 
 /** Opens a DCS client for a cluster on first use. Even this cluster is read through such a client, so that each read gets the latest state. */
-function dcsClientsByScope({ ha, config, log, userAgent }: Parts): (scope: string, budget: Budget) => Promise<Store> {
+function dcsClientsByScope({ ha, config, log }: Parts): (scope: string, budget: Budget) => Promise<Store> {
   const opened = new Map<string, Promise<Store>>()
   const open = async (scope: string, budget: Budget): Promise<Store> => {
-    const { name, namespace, store, timing } = config()
-    const identity = {
-      name,
-      scope,
-      group: null,
-      prefix: storePrefix(namespace, scope, null),
-      mode: 'client',
-      timing: {
-        ttlMs: timing.ttl * 1000,
-        loopWaitMs: timing.loopWait * 1000,
-        retryTimeoutMs: timing.retryTimeout * 1000,
-      },
-    } as const
-    const selected = selectStore(store, identity, { clock: ha.clock, random: ha.random, log, userAgent })
+    const deps = { clock: ha.clock, random: ha.random, log, userAgent: `Matriarch/${VERSION}` }
+    const selected = selectStore(config().store, clientIdentity(config(), { scope, group: null }), deps)
     if (selected.kind === 'problems') throw new Error(selected.problems[0]?.message ?? 'no DCS')
     const started = await selected.store.start(budget.signal)
     if (started.kind === 'ready') return selected.store
-    throw new Error(started.kind === 'fatal' ? started.text : started.reason)
+    throw new Error(whyNotReady(started))
   }
   return (scope, budget) => {
     const known = opened.get(scope) ?? open(scope, budget)

@@ -1,6 +1,6 @@
 import { BlockList, isIP } from 'node:net'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
-import type { Clock } from '../../ports/clock.ts'
+import { type Clock, inTime } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 
 /** A name server that does not answer must not hold up the request. */
@@ -100,18 +100,12 @@ export class Allowlist {
 
   /** Returns an empty list if the name does not resolve in time. */
   async #addressesOf(name: string, limitMs = LOOKUP_LIMIT_MS): Promise<readonly string[]> {
-    const limit = new AbortController()
-    try {
-      return await Promise.race([
-        this.#names.addresses(name).then(
-          (found) => found.map(({ address }) => address),
-          () => [],
-        ),
-        this.#clock.sleep(limitMs, limit.signal).then(() => []),
-      ])
-    } finally {
-      limit.abort()
-    }
+    const found = await inTime(
+      this.#clock,
+      limitMs,
+      this.#names.addresses(name).catch(() => null),
+    )
+    return found?.map(({ address }) => address) ?? []
   }
 }
 

@@ -7,8 +7,7 @@ import type { Route } from '../routes.ts'
 import type { Service } from '../server/service.ts'
 import { type Client, clientAddress } from './access.ts'
 import { denial, isUnprotected, knownHosts } from './guard.ts'
-import { isMembersHost } from './members.ts'
-import { strangerRefusal } from './refusals.ts'
+import { isMembersHost, strangerRefusal } from './members.ts'
 import { peerUserId } from './socket-owner.ts'
 import { isFromForeignPage } from './web-page.ts'
 
@@ -38,7 +37,7 @@ export class HttpCaller implements Caller {
     if (isFromForeignPage(headers, () => knownHosts(config, this.#status())))
       return text(403, 'this was sent by a web page of another site, which may not do it')
     const isForRouters = route.isForRouters === true
-    const world = {
+    const circumstances = {
       config,
       allowlist,
       status: this.#status,
@@ -46,7 +45,13 @@ export class HttpCaller implements Caller {
       isForRouters,
     }
     const client: Client = { address: this.address, hasCertificate: hasCertificate(socket as TLSSocket) }
-    const refusal = await denial(route.guard ?? 'members-of-view', client, headers.authorization, world, lookupMs)
+    const refusal = await denial(
+      route.guard ?? 'members-of-view',
+      client,
+      headers.authorization,
+      circumstances,
+      lookupMs,
+    )
     // The dashboard asks for the password itself. With WWW-Authenticate the browser would ask, and would then send the password for every page.
     if (refusal) return headers['x-matriarch'] === undefined ? refusal : { ...refusal, headers: [] }
     if (route.admitsAnyAddress || !isUnprotected(config)) return null

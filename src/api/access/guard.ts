@@ -9,7 +9,17 @@ import type { ApiResponse } from '../response.ts'
 import type { Route } from '../routes.ts'
 import { type AccessRules, accessDenial, type Client } from './access.ts'
 import type { Allowlist } from './allowlist.ts'
-import { topologyUrls } from './remembered.ts'
+import { topologyUrls, urlHosts } from './members.ts'
+
+interface Circumstances {
+  readonly config: RestapiConfig
+  readonly allowlist: Allowlist
+  readonly status: () => MemberStatus
+  /** Returns the members' REST addresses by name, as last read from the DCS. */
+  readonly knownMembers?: () => Readonly<Record<string, string>> | undefined
+  /** The route also accepts the credentials of `restapi.routers`. */
+  readonly isForRouters?: boolean
+}
 
 /**
  * Applies a route's access control to a client (spec rest-api.md 4).
@@ -19,24 +29,15 @@ export async function denial(
   guard: NonNullable<Route['guard']>,
   client: Client,
   authorization: string | undefined,
-  world: {
-    readonly config: RestapiConfig
-    readonly allowlist: Allowlist
-    readonly status: () => MemberStatus
-    /** Returns the members' REST addresses by name, as last read from the DCS. */
-    readonly knownMembers?: () => Readonly<Record<string, string>> | undefined
-    /** The route also accepts the credentials of `restapi.routers`. */
-    readonly isForRouters?: boolean
-  },
+  { config, allowlist, status, knownMembers, isForRouters }: Circumstances,
   lookupMs?: number,
 ): Promise<ApiResponse | null> {
-  const { config, allowlist, status } = world
-  const members = config.allowlistIncludeMembers ? memberHosts(guard, status, world.knownMembers?.()) : []
+  const members = config.allowlistIncludeMembers ? memberHosts(guard, status, knownMembers?.()) : []
   const rules: AccessRules = {
     isAddressAllowed:
       !isFiltered(guard, config, allowlist) || (await allowlist.admits(client.address, members, lookupMs)) === true,
     needsCertificate: needsCertificate(config),
-    credentials: [config.authentication, world.isForRouters ? config.routers : null].filter((user) => user !== null),
+    credentials: [config.authentication, isForRouters ? config.routers : null].filter((user) => user !== null),
   }
   return accessDenial(client, authorization, rules)
 }
@@ -76,5 +77,5 @@ function memberHosts(
     guard === 'members-of-view'
       ? (status().view?.members ?? []).map((member) => member.data.apiUrl)
       : Object.values(guard === 'last-known-members' ? known : topologyUrls(status()))
-  return urls.flatMap((url) => (typeof url === 'string' ? [hostOf(url) ?? []].flat() : []))
+  return urlHosts(urls)
 }

@@ -2,18 +2,20 @@
 import { parsePartnerSite } from '../../cluster/partner-site.ts'
 import { hostsOfMember } from '../../cluster/store-servers.ts'
 import { hostOf, isLoopback, splitHostPort } from '../../cluster/text/host-port.ts'
+import { isObject } from '../../cluster/text/json.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
-import type { ReadingControl } from '../../ports/control.ts'
+import type { MemberStatus, ReadingControl } from '../../ports/control.ts'
+import { failsafeTopology } from '../monitoring/metrics.ts'
+import { type ApiResponse, text } from '../response.ts'
 import type { Service } from '../server/service.ts'
 import { clientAddress } from './access.ts'
-import { rememberedMembers } from './remembered.ts'
 import type { Ends } from './socket-owner.ts'
 
 const DCS_LIMIT_MS = 2_000
 const SHARED_MS = 1_000
 
-const urlHosts = (urls: readonly unknown[]): readonly string[] =>
+export const urlHosts = (urls: readonly unknown[]): string[] =>
   urls.flatMap((url) => (typeof url === 'string' ? (hostOf(url) ?? []) : []))
 
 /**
@@ -55,4 +57,37 @@ function hostsInDcs(service: Service<ReadingControl>): Promise<readonly string[]
   })
   service.hostsInDcs = { at: clock.now(), hosts }
   return hosts
+}
+
+/** The name and REST address of each member that this agent remembers, also without the DCS or after a key has expired. */
+export function rememberedMembers(control: ReadingControl): readonly (readonly [name: string, apiUrl: unknown])[] {
+  return [
+    ...(control.insight.view()?.members ?? []).map(({ name, data }) => [name, data.apiUrl] as const),
+    ...control.insight.lostMembers().map(({ name, apiUrl }) => [name, apiUrl] as const),
+    ...Object.entries(control.knownMembers?.() ?? {}),
+    ...Object.entries(topologyUrls(control.status())),
+  ]
+}
+
+export function topologyUrls(status: MemberStatus): Readonly<Record<string, unknown>> {
+  const topology = failsafeTopology(status)
+  return isObject(topology) ? topology : {}
+}
+
+/** This refusal and the next give the line that would admit the caller. */
+export function strangerRefusal(address: string): ApiResponse {
+  const line = `restapi: {allowlist: ["${address}", 127.0.0.1], allowlist_include_members: true}`
+  return text(
+    403,
+    `Access is denied: ${address} is no member's host. Set restapi.authentication on all members, or: ${line}`,
+  )
+}
+
+/** @param what the part of the request that is refused */
+export function programRefusal(what: string, address: string): ApiResponse {
+  const line = `restapi: {allowlist: ["${address}"], allowlist_include_members: true}`
+  return text(
+    403,
+    `Access is denied: ${what} could run a command, and this REST API has no password. Send the request from this member's own host, as root or as the agent's user, or use matriarchctl edit-config. Or set restapi.authentication on all members, or: ${line}`,
+  )
 }

@@ -7,8 +7,8 @@ import { journal } from '../endpoints/journal-page.ts'
 import { healthCheck } from '../endpoints/reading.ts'
 import type { ApiRequest } from '../request.ts'
 import { type ApiResponse, errorPage, jsonText, text, unsupportedMethod } from '../response.ts'
+import { forwardRequest, memberUrls } from './forward.ts'
 import { memberDocument } from './member.ts'
-import { forwardRequest, memberUrls } from './pass-on.ts'
 
 const JOURNAL_LIMIT_MS = 3_000
 /** A restart is answered only when PostgreSQL is up again. */

@@ -69,7 +69,7 @@ describe('9.1 PATCH /config', () => {
     const missing = fakeAgent()
     missing.read = async () => viewFromKeys(new Map())
     const page = await ask('PATCH /config', { a: 1 }, { agent: missing })
-    assert.deepEqual([page.status, page.shape], [503, 'page'])
+    assert.deepEqual([page.status, page.shape], [503, 'error page'])
     const away = fakeAgent()
     away.read = async () => null
     assert.equal(shown(await ask('PATCH /config', { a: 1 }, { agent: away })), '503 DCS is not accessible')

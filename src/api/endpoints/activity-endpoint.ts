@@ -1,7 +1,7 @@
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import type { Session } from '../../ports/activity.ts'
 import type { ReadingCall, ReadingHandler } from '../call.ts'
-import { forwardRequest } from '../dashboard/pass-on.ts'
+import { forwardRequest } from '../dashboard/forward.ts'
 import { type ApiResponse, jsonText, text } from '../response.ts'
 
 const LIMIT_MS = 3_000

@@ -1,7 +1,7 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { parseBody } from '../body.ts'
+import { withBody } from '../body.ts'
 import { type Handler, withRequestBudget } from '../call.ts'
-import { type ApiResponse, errorPage, json, text } from '../response.ts'
+import { type ApiResponse, json, text } from '../response.ts'
 
 const STATE_LIMIT_MS = 8000
 const STEP_LIMIT_MS = 240_000
@@ -23,15 +23,11 @@ export const backupStorage: Handler = async ({ query }, call) => {
 }
 
 /** `POST /backup-storage` runs one step of the check that `backups --setup` makes on each member. */
-export const tryBackupStorage: Handler = async (request, call) => {
-  const body = parseBody(request.body, 'required')
-  if (body.kind === 'bad') return errorPage(body.status)
+export const tryBackupStorage = withBody('required', async (body, call) => {
   const storage = call.control.backups?.storage
   const isGuarded = call.access === 'guarded'
   return answer(
     storage &&
-      (await withRequestBudget(call, STEP_LIMIT_MS, ({ signal }) =>
-        storage.runSetupStep(body.object, isGuarded, signal),
-      )),
+      (await withRequestBudget(call, STEP_LIMIT_MS, ({ signal }) => storage.runSetupStep(body, isGuarded, signal))),
   )
-}
+})

@@ -1,7 +1,7 @@
 import type { BackupWork } from '../../ports/backups.ts'
-import { parseBody } from '../body.ts'
+import { withBody } from '../body.ts'
 import { forCaller, type Handler, withDetachedBudget, withRequestBudget } from '../call.ts'
-import { errorPage, json, text } from '../response.ts'
+import { json, text } from '../response.ts'
 
 const WORK: readonly string[] = ['full', 'incremental', 'test'] satisfies BackupWork[]
 /** The limit is long, because uploading the pending WAL files to a remote archive takes time. */
@@ -17,10 +17,8 @@ export const backups: Handler = async (_request, call) => {
 }
 
 /** `POST /backups` begins a backup or a restore test, or waits until all WAL written so far is in the archive. */
-export const beginBackup: Handler = async (request, call) => {
-  const body = parseBody(request.body, 'required')
-  if (body.kind === 'bad') return errorPage(body.status)
-  const { work } = body.object
+export const beginBackup = withBody('required', async (body, call) => {
+  const { work } = body
   const { backups } = call.control
   if (!backups) return text(404, NONE)
   if (work === 'archive') {
@@ -30,4 +28,4 @@ export const beginBackup: Handler = async (request, call) => {
   if (typeof work !== 'string' || !WORK.includes(work)) return text(400, `work: expected ${WORK.join(', ')} or archive`)
   const answer = backups.begin(work as BackupWork)
   return text(answer.ok ? 202 : 503, answer.text)
-}
+})

@@ -1,6 +1,6 @@
-import { parseBody } from '../body.ts'
+import { withBody } from '../body.ts'
 import { type Handler, withDetachedBudget } from '../call.ts'
-import { errorPage, json, text } from '../response.ts'
+import { json, text } from '../response.ts'
 
 const RELOAD_LIMIT_MS = 30_000
 const NONE = 'this agent manages no certificates'
@@ -12,10 +12,8 @@ export const certificates: Handler = async (_request, { control }) => {
 }
 
 /** `POST /certificates` replaces the certificate or the CAs, and answers when the member uses the new file. */
-export const changeCertificates: Handler = async (request, call) => {
-  const body = parseBody(request.body, 'required')
-  if (body.kind === 'bad') return errorPage(body.status)
-  const [[part, pem] = [], ...others] = Object.entries(body.object)
+export const changeCertificates = withBody('required', async (body, call) => {
+  const [[part, pem] = [], ...others] = Object.entries(body)
   if ((part !== 'certificate' && part !== 'authorities') || typeof pem !== 'string' || others.length > 0)
     return text(400, 'expected either certificate or authorities, as a text in PEM format')
   const { certificates } = call.control
@@ -25,4 +23,4 @@ export const changeCertificates: Handler = async (request, call) => {
     certificates.change({ part, pem }, signal),
   )
   return refusal === null ? text(200, `${part} replaced`) : text(409, refusal)
-}
+})

@@ -9,10 +9,10 @@ import { at } from '../../config/document-path.ts'
 import { readDynamic } from '../../config/dynamic.ts'
 import { sameDocument } from '../../config/merge.ts'
 import { patchedConfig, replacedConfig } from '../../config/stored-state.ts'
-import { programRefusal } from '../access/refusals.ts'
-import { parseBody } from '../body.ts'
+import type { Dcs } from '../../ports/dcs.ts'
+import { programRefusal } from '../access/members.ts'
+import { withBody } from '../body.ts'
 import { type Call, freshView, type Handler, withRequestBudget } from '../call.ts'
-import type { ApiRequest } from '../request.ts'
 import { type ApiResponse, errorPage, json, storeUnavailable, text } from '../response.ts'
 
 /** `GET /config` returns the stored object, verbatim for a caller that may change it. */
@@ -25,28 +25,25 @@ export const readConfig: Handler = async (_request, call) => {
 }
 
 /** `PATCH /config` merges the patch and writes the result with compare-and-set (spec rest-api.md 9.1). */
-export const patchConfig: Handler = (request, call) =>
-  withObject(request, call, async (patch) => {
-    const view = await freshView(call)
-    if (!view) return storeUnavailable()
-    const current = configInForce(view, call)
-    if (!current) return errorPage(503)
-    const { document, version } = current
-    const merged = patchedConfig(document, patch)
-    if (!sameDocument(merged, document)) {
-      const invalid = await refuseChange(document, merged, call)
-      if (invalid) return invalid
-      const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
-        call.control.dcs.writeConfig(merged, version, budget),
-      )
-      // A final refusal would happen again, as for a value that is too large. Any other means that another client has changed the key meanwhile.
-      if (written.kind === 'refused') return written.isFinal ? rejectedByDcs(written.reason) : errorPage(409)
-      if (written.kind === 'unknown') return storeUnavailable()
-      warnOfUnusable(merged, call)
-    }
-    call.control.wake()
-    return json(200, merged)
-  })
+export const patchConfig = withBody('required', async (patch, call) => {
+  const view = await freshView(call)
+  if (!view) return storeUnavailable()
+  const current = configInForce(view, call)
+  if (!current) return errorPage(503)
+  const { document, version } = current
+  const merged = patchedConfig(document, patch)
+  if (!sameDocument(merged, document)) {
+    const invalid = await refuseChange(document, merged, call)
+    if (invalid) return invalid
+    const written = await write(merged, version, call)
+    // A final refusal would happen again, as for a value that is too large. Any other means that another client has changed the key meanwhile.
+    if (written.kind === 'refused') return written.isFinal ? rejectedByDcs(written.reason) : errorPage(409)
+    if (written.kind === 'unknown') return storeUnavailable()
+    warnOfUnusable(merged, call)
+  }
+  call.control.wake()
+  return json(200, merged)
+})
 
 /**
  * If the `config` key is gone, as after a move to another DCS, this member goes on with the last configuration that it knew, so the patch applies
@@ -64,29 +61,26 @@ function configInForce(
 const PUT_ATTEMPTS = 3
 
 /** `PUT /config` replaces all settings, and keeps the programs' state by compare-and-set (spec rest-api.md 9.2). */
-export const replaceConfig: Handler = (request, call) =>
-  withObject(request, call, async (proposed) => {
-    for (let attempt = 0; attempt < PUT_ATTEMPTS; attempt++) {
-      const view = await freshView(call)
-      if (!view) return storeUnavailable()
-      const current = configInForce(view, call)
-      const document = current ? replacedConfig(current.document, proposed) : proposed
-      if (!view.config?.valid || !sameDocument(view.config.document, document)) {
-        const invalid = await refuseChange(current?.document ?? {}, document, call)
-        if (invalid) return invalid
-        const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
-          call.control.dcs.writeConfig(document, current?.version ?? null, budget),
-        )
-        if (written.kind === 'unknown') break
-        if (written.kind === 'refused' && written.isFinal) return rejectedByDcs(written.reason)
-        if (written.kind === 'refused') continue
-        warnOfUnusable(document, call)
-      }
-      call.control.wake()
-      return json(200, document)
+export const replaceConfig = withBody('required', async (proposed, call) => {
+  for (let attempt = 0; attempt < PUT_ATTEMPTS; attempt++) {
+    const view = await freshView(call)
+    if (!view) return storeUnavailable()
+    const current = configInForce(view, call)
+    const document = current ? replacedConfig(current.document, proposed) : proposed
+    if (!view.config?.valid || !sameDocument(view.config.document, document)) {
+      const invalid = await refuseChange(current?.document ?? {}, document, call)
+      if (invalid) return invalid
+      const written = await write(document, current?.version ?? null, call)
+      if (written.kind === 'unknown') break
+      if (written.kind === 'refused' && written.isFinal) return rejectedByDcs(written.reason)
+      if (written.kind === 'refused') continue
+      warnOfUnusable(document, call)
     }
-    return errorPage(502)
-  })
+    call.control.wake()
+    return json(200, document)
+  }
+  return errorPage(502)
+})
 
 /**
  * An unusable value is only logged and still stored, because the members of a cluster that mixes Patroni and Matriarch must accept the same
@@ -126,18 +120,9 @@ function rejectedByDcs(reason: string): ApiResponse {
   return text(TOO_LARGE.test(reason) ? 413 : 502, `The DCS rejected the configuration: ${reason}`)
 }
 
-function writeLimitMs(call: Call): number {
-  return call.status.settings.retryTimeoutMs
-}
-
-/** Passes the request's body to `answer` if it is a JSON object, and otherwise refuses the request. */
-async function withObject(
-  request: ApiRequest,
-  call: Call,
-  answer: (object: JsonObject) => Promise<ApiResponse>,
-): Promise<ApiResponse> {
-  const body = parseBody(request.body, 'required')
-  if (body.kind === 'object') return answer(body.object)
-  call.log.info(`Bad request: ${body.because}`)
-  return errorPage(body.status)
+function write(document: JsonObject, version: Version | null, call: Call): ReturnType<Dcs['writeConfig']> {
+  const { control, status } = call
+  return withRequestBudget(call, status.settings.retryTimeoutMs, (budget) =>
+    control.dcs.writeConfig(document, version, budget),
+  )
 }

@@ -22,9 +22,9 @@ export interface RestartRefusal {
   readonly text: string
 }
 
-/** One field of the body: what it adds to the request, and in `shown` the value that the member key publishes for it. */
+/** One field of the body: what it adds to the request, and the value that the member key publishes for it. */
 type ParsedField =
-  | { readonly kind: 'read'; readonly request: RestartRequest; readonly shown: Json; readonly schedule?: string }
+  | { readonly kind: 'read'; readonly request: RestartRequest; readonly published: Json; readonly schedule?: string }
   | RestartRefusal
 
 /** Reads the body of `POST /restart`. Keys are checked in their order, and the first invalid one gives the answer. */
@@ -33,11 +33,11 @@ export function checkRestart(body: JsonObject, nowWallMs: number): RestartCheck 
   let schedule: string | null = null
   const raw: [string, Json][] = []
   for (const [key, value] of Object.entries(body)) {
-    const filter = parseField(key, value, nowWallMs)
-    if (filter.kind === 'refused') return filter
-    request = { ...request, ...filter.request }
-    schedule = filter.schedule ?? schedule
-    raw.push([key, filter.shown])
+    const field = parseField(key, value, nowWallMs)
+    if (field.kind === 'refused') return field
+    request = { ...request, ...field.request }
+    schedule = field.schedule ?? schedule
+    raw.push([key, field.published])
   }
   return { kind: 'valid', request, schedule, raw: Object.fromEntries(raw) }
 }
@@ -48,27 +48,27 @@ function parseField(key: string, value: Json, nowWallMs: number): ParsedField {
       const due = checkSchedule(value, 'restart', nowWallMs)
       if (due.kind === 'refused') return due
       const schedule = printTimestamp(due.at)
-      return { kind: 'read', request: {}, shown: schedule, schedule }
+      return { kind: 'read', request: {}, published: schedule, schedule }
     }
     case 'role':
       return value === 'primary' || value === 'standby_leader' || value === 'replica'
-        ? { kind: 'read', request: { role: value }, shown: value }
+        ? { kind: 'read', request: { role: value }, published: value }
         : refused('PostgreSQL role should be either primary, standby_leader, or replica')
     case 'postgres_version': {
       const limit = parseVersionLimit(value)
       return limit.kind === 'refused'
         ? refused(limit.text)
-        : { kind: 'read', request: { postgresVersion: textForm(value) }, shown: value }
+        : { kind: 'read', request: { postgresVersion: textForm(value) }, published: value }
     }
     case 'timeout': {
       const seconds = parseInteger(value, 's')
       return seconds !== undefined && seconds > 0
-        ? { kind: 'read', request: { timeoutMs: seconds * 1000 }, shown: seconds }
+        ? { kind: 'read', request: { timeoutMs: seconds * 1000 }, published: seconds }
         : refused('Timeout should be a positive number of seconds')
     }
     case 'restart_pending':
       // The key's presence limits the restart to a server with a pending restart. Only a value that parses as false lifts that condition.
-      return { kind: 'read', request: parseBool(value) === false ? {} : { restartPending: true }, shown: value }
+      return { kind: 'read', request: parseBool(value) === false ? {} : { restartPending: true }, published: value }
     default:
       return refused(`Unknown filter for the scheduled restart: ${key}`)
   }

@@ -9,9 +9,9 @@ import {
   type RoutingState,
 } from '../../cluster/reports/routing.ts'
 import type { AgentControl } from '../../ports/control.ts'
-import { parseBody } from '../body.ts'
+import { withBody } from '../body.ts'
 import type { Handler } from '../call.ts'
-import { type ApiResponse, errorPage, json, text } from '../response.ts'
+import { type ApiResponse, json, text } from '../response.ts'
 
 /** The long poll is limited, because proxies between a router and this member end requests that are silent for longer. */
 const WAIT_MAX_S = 50
@@ -40,8 +40,8 @@ export const routing: Handler = async ({ query }, { control, signal }) => {
   return routingResponse(control, await control.routing.pollRouting(request, signal))
 }
 
-function routingResponse(control: Pick<AgentControl, 'status'>, picture: RoutingState): ApiResponse {
-  return json(200, printRoutingState({ ...picture, recoveredAt: control.status().settings.recoveredAt }))
+function routingResponse(control: Pick<AgentControl, 'status'>, state: RoutingState): ApiResponse {
+  return json(200, printRoutingState({ ...state, recoveredAt: control.status().settings.recoveredAt }))
 }
 
 /**
@@ -52,15 +52,13 @@ export const routingStatus: Handler = async (_request, { control, signal }) =>
   routingResponse(control, await control.routing.currentRouting(signal))
 
 /** With `POST /routing` a router reports whether it holds its pooler's clients, or that it now sends them to this member after an upgrade. */
-export const routingAnswer: Handler = (request, { control }) => {
-  const body = parseBody(request.body, 'required')
-  if (body.kind === 'bad') return errorPage(body.status)
-  const arrival = parseArrival(body.object)
+export const routingAnswer = withBody('required', (body, { control }) => {
+  const arrival = parseArrival(body)
   if (arrival) {
     control.routing.recordArrival(arrival)
     return text(200, 'noted')
   }
-  const answer = parseHoldAnswer(body.object)
+  const answer = parseHoldAnswer(body)
   if (typeof answer === 'string') return text(400, answer)
   return control.routing.recordHoldAnswer(answer) ? text(200, 'noted') : text(404, 'there is no such handover any more')
-}
+})

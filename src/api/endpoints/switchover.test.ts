@@ -43,7 +43,7 @@ describe('13.1 requests that are refused', () => {
     test(`${path} ${JSON.stringify(body)}: ${answer}`, async () => {
       const { agent } = cluster()
       const got = await ask(`POST ${path}`, body, { agent })
-      assert.equal(got.shape === 'page' ? String(got.status) : shown(got), answer)
+      assert.equal(got.shape === 'error page' ? String(got.status) : shown(got), answer)
       assert.equal(
         agent.asked.some(([name]) => name === 'writeFailover'),
         false,

@@ -2,28 +2,24 @@ import type { FailoverRequest } from '../../cluster/keys/failover-request.ts'
 import { type ClusterView, lockOwner } from '../../cluster/keys/view.ts'
 import { checkFitnessAskingLeader } from '../../cluster/reports/fitness.ts'
 import { secondPrimaryRisk } from '../../cluster/second-primary.ts'
-import { type ClusterSettings } from '../../cluster/settings/settings.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import {
   checkPossibility,
   checkRequest,
   type ManualAction,
   type ManualRequest,
   requestedCandidate,
-  requestProgress,
-  statusUnknown,
   unknownSite,
 } from '../../cluster/switchover-check.ts'
-import { whyNoWrites } from '../../cluster/switchover-writes.ts'
-import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { printTimestamp } from '../../cluster/text/timestamp.ts'
 import { textForm } from '../../cluster/text/values.ts'
-import { elapsedMs, later } from '../../cluster/time.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
 import { switchoverTargets } from '../../ha/leadership/succession/caught-up.ts'
-import { parseBody } from '../body.ts'
+import { withBody } from '../body.ts'
 import { type Call, freshView, type Handler, settingsOf, withDetachedBudget, withRequestBudget } from '../call.ts'
 import { type ApiResponse, errorPage, storeUnavailable, text } from '../response.ts'
-import { badRequest } from './actions.ts'
+import { awaitOutcome, DcsChanges } from './switchover-outcome.ts'
 import { prewarmCandidates } from './warm-endpoint.ts'
 
 /*
@@ -33,27 +29,17 @@ import { prewarmCandidates } from './warm-endpoint.ts'
 
 /** The limit for asking the candidates about their state. They get 2 s to answer, and the rest is a margin for this member's own work. */
 const PROBE_LIMIT_MS = 4_000
-/** Without a watch event the view is read again after this time, because a watch may have broken silently. */
-const READ_AGAIN_MS = 2_000
-/** The new leader is polled, because the DCS does not show the moment when it takes writes. */
-const FIRST_POLL_MS = 30
-const POLL_MAX_MS = 1_000
 
-export const switchover: Handler = (request, call) => serveManualRequest('switchover', request.body, call)
-export const failover: Handler = (request, call) => serveManualRequest('failover', request.body, call)
-
-type Body = Parameters<typeof parseBody>[0]
+export const switchover = withBody('required', (body, call) => serveManualRequest('switchover', body, call))
+export const failover = withBody('required', (body, call) => serveManualRequest('failover', body, call))
 
 /** Serves `POST /switchover` and `POST /failover`, on any member (spec rest-api.md 13.1). */
-async function serveManualRequest(calledAs: ManualAction, requestBody: Body, call: Call): Promise<ApiResponse> {
-  const body = parseBody(requestBody, 'required')
-  if (body.kind === 'bad') return badRequest(call, body)
-  const raw = body.object
-  const shown = [raw['leader'], requestedCandidate(raw), raw['scheduled_at']].map((value) =>
+function serveManualRequest(calledAs: ManualAction, body: JsonObject, call: Call): Promise<ApiResponse> {
+  const shown = [body['leader'], requestedCandidate(body), body['scheduled_at']].map((value) =>
     textForm(value === '' ? null : value),
   )
   call.log.info(`received ${calledAs} request with leader=${shown[0]} candidate=${shown[1]} scheduled_at=${shown[2]}`)
-  return checkAndWrite(calledAs, raw, call, false)
+  return checkAndWrite(calledAs, body, call, false)
 }
 
 /**
@@ -64,7 +50,7 @@ async function serveManualRequest(calledAs: ManualAction, requestBody: Body, cal
  */
 async function checkAndWrite(
   calledAs: ManualAction,
-  raw: JsonObject,
+  body: JsonObject,
   call: Call,
   isWarm: boolean,
 ): Promise<ApiResponse> {
@@ -72,7 +58,7 @@ async function checkAndWrite(
   if (!view) return storeUnavailable()
   const settings = settingsOf(view, call.status)
   const { paused } = settings
-  const checked = checkRequest(calledAs, raw, { paused, wallMs: call.clock.wallMs() })
+  const checked = checkRequest(calledAs, body, { paused, wallMs: call.clock.wallMs() })
   if (checked.kind === 'refused') return text(checked.status, checked.text)
   const { request } = checked
   if (request.action !== calledAs && !isWarm)
@@ -80,19 +66,14 @@ async function checkAndWrite(
 
   const targets =
     request.action === 'switchover' && !request.allowUnfit ? switchoverTargets({ view, settings }, request) : []
-  const fitness = await checkFitnessAskingLeader(view, targets, async (apiUrl) => {
-    const reply = await withRequestBudget(call, PROBE_LIMIT_MS, (budget) =>
-      call.control.insight.ask(apiUrl, { method: 'GET', endpoint: 'dashboard/member' }, budget),
-    )
-    return reply.kind === 'silent' ? null : readReport(parseJson(reply.body))
-  })
+  const fitness = await checkFitnessAskingLeader(view, targets, (apiUrl) => reportAt(apiUrl, call))
   if (fitness.kind === 'refused') return text(412, `switchover is not possible: ${fitness.because}`)
   if (fitness.kind === 'unchecked')
     call.log.warning(`The switchover goes ahead, because the leader has not checked itself yet. ${fitness.because}`)
   // For a scheduled switchover, the leader names the fit member when it is due.
   if (fitness.kind === 'name' && !request.scheduledAt) {
     call.log.warning(`Switching over to ${fitness.candidate}: ${fitness.because}`)
-    return checkAndWrite(calledAs, { ...raw, candidate: fitness.candidate }, call, false)
+    return checkAndWrite(calledAs, { ...body, candidate: fitness.candidate }, call, false)
   }
   // A switchover first tests the replication logins to the possible new leaders. For a scheduled one, the leader does that when it is due.
   const triesLogins = request.action === 'switchover' && !request.scheduledAt && !isWarm
@@ -106,12 +87,19 @@ async function checkAndWrite(
   // The login test has picked a particular candidate, so the request is checked again with that name in it.
   if (successors?.kind === 'name') {
     call.log.warning(`Switching over to ${successors.candidate}: ${successors.because}`)
-    return checkAndWrite(calledAs, { ...raw, candidate: successors.candidate }, call, false)
+    return checkAndWrite(calledAs, { ...body, candidate: successors.candidate }, call, false)
   }
   if (isWarm || !settings.warmsStandbys || calledAs === 'failover' || request.scheduledAt)
     return writeAndAwait(view, request, call)
   await prewarmCandidates(view, request, call)
-  return checkAndWrite(calledAs, raw, call, true)
+  return checkAndWrite(calledAs, body, call, true)
+}
+
+async function reportAt(apiUrl: string, call: Call): Promise<ReturnType<typeof readReport>> {
+  const reply = await withRequestBudget(call, PROBE_LIMIT_MS, (budget) =>
+    call.control.insight.ask(apiUrl, { method: 'GET', endpoint: 'dashboard/member' }, budget),
+  )
+  return reply.kind === 'silent' ? null : readReport(parseJson(reply.body))
 }
 
 /** Explains why the request cannot succeed now, or returns `null` if it can (spec rest-api.md 13.2). */
@@ -123,8 +111,8 @@ async function whyImpossibleNow(
 ): Promise<string | null> {
   const possible = checkPossibility(view, settings, request)
   if (possible.kind === 'refused') return possible.text
-  const isUnstated = request.action === 'failover' && !request.oldPrimaryIsDown
-  const risk = isUnstated ? secondPrimaryRisk({ view, settings }, request.candidate ?? '') : null
+  const mayOldPrimaryRun = request.action === 'failover' && !request.oldPrimaryIsDown
+  const risk = mayOldPrimaryRun ? secondPrimaryRisk({ view, settings }, request.candidate ?? '') : null
   if (risk !== null) return `failover is not possible: ${risk}`
   return withRequestBudget(call, PROBE_LIMIT_MS, (budget) =>
     call.control.switchoverObstacle(view, { ...failoverKeyOf(request), scheduledAt: null }, budget),
@@ -170,94 +158,6 @@ async function writeAndAwait(before: ClusterView, request: ManualRequest, call: 
     return await awaitOutcome(request, lockOwner(before), changes, call)
   } finally {
     changes.close()
-  }
-}
-
-/**
- * Follows the request in the DCS until it is decided, and reads the view at every change (spec rest-api.md 13.3). Once the new leader has the lock,
- * it polls that leader until it takes writes, quickly at first. `noWritesWarning` is empty until the first of those polls.
- */
-async function awaitOutcome(
-  request: ManualRequest,
-  leaderBefore: string | null,
-  changes: DcsChanges,
-  call: Call,
-): Promise<ApiResponse> {
-  const { clock, control, status } = call
-  const limitSeconds = 2 * Math.max(10, Math.round(status.settings.loopWaitMs / 1000))
-  const since = clock.now()
-  const deadline = later(since, limitSeconds * 1000)
-  const begunMs = clock.wallMs()
-  let waitMs = READ_AGAIN_MS
-  let noWritesWarning = ''
-  while (!call.signal.aborted) {
-    const leftMs = elapsedMs(clock.now(), deadline)
-    if (leftMs <= 0) break
-    await changes.next(Math.min(leftMs, waitMs))
-    const readMs = Math.max(1, elapsedMs(clock.now(), deadline))
-    const view = await withRequestBudget(call, Math.min(readMs, status.settings.retryTimeoutMs), (budget) =>
-      control.loadView(budget),
-    )
-    const progress = view ? requestProgress(view, request, leaderBefore) : null
-    if (view && progress?.kind === 'succeeded') {
-      const because = await whyNoWrites(view, settingsOf(view, status), request.action, async (apiUrl, endpoint) => {
-        const askMs = Math.min(Math.max(1, elapsedMs(clock.now(), deadline)), POLL_MAX_MS)
-        const reply = await withRequestBudget(call, askMs, (budget) =>
-          control.insight.ask(apiUrl, { method: 'GET', endpoint }, budget),
-        )
-        return reply.kind === 'silent' ? null : reply
-      })
-      if (because === null) return text(200, progress.text)
-      waitMs = noWritesWarning === '' ? FIRST_POLL_MS : Math.min(waitMs * 1.3, POLL_MAX_MS)
-      noWritesWarning = `${lockOwner(view)} has the leader lock and takes no writes yet: ${because}`
-    }
-    if (progress?.kind === 'failed') return text(503, `${progress.text}${refusalSuffix(call, begunMs, view)}`)
-  }
-  // What the switchover still waits for goes only into the log, because programs match the text of the answer.
-  if (noWritesWarning !== '') call.log.warning(noWritesWarning)
-  // The wait can be shorter than its limit, because an agent that stops ends it early.
-  const waitedSeconds = Math.min(limitSeconds, Math.round(elapsedMs(since, clock.now()) / 1000))
-  return text(503, statusUnknown(request.action, waitedSeconds))
-}
-
-/** Finds why the leader refused the switchover or failover, in this member's journal or else in the DCS. */
-function refusalSuffix({ control }: Call, sinceMs: number, view: ClusterView | null): string {
-  const steps = control.journal?.(sinceMs).flatMap(({ entries }) => entries) ?? []
-  const dismissed = steps.findLast(({ what, at }) => what === 'dismiss request' && at >= sinceMs)
-  const because = isObject(dismissed?.detail) ? dismissed.detail['because'] : view?.failover?.refusal
-  return typeof because === 'string' ? `. ${because}` : ''
-}
-
-/** Lets a caller wait for changes in the DCS. Several changes between two waits count as one. */
-class DcsChanges {
-  readonly #call: Call
-  readonly #unsubscribe: () => void
-  #unread = false
-  #wake: (() => void) | null = null
-
-  constructor(call: Call) {
-    this.#call = call
-    this.#unsubscribe = call.control.dcs.onChange(() => {
-      this.#unread = true
-      this.#wake?.()
-    })
-  }
-
-  /** Resolves at the next change, at once if there was one since the last call, or after `limitMs`. */
-  async next(limitMs: number): Promise<void> {
-    const timer = new AbortController()
-    const stop = (): void => timer.abort()
-    this.#call.signal.addEventListener('abort', stop, { once: true })
-    this.#wake = stop
-    if (this.#unread || this.#call.signal.aborted) stop()
-    await this.#call.clock.sleep(limitMs, timer.signal)
-    this.#call.signal.removeEventListener('abort', stop)
-    this.#wake = null
-    this.#unread = false
-  }
-
-  close(): void {
-    this.#unsubscribe()
   }
 }
 

@@ -11,8 +11,9 @@ const ROUTER_WAIT_MS = 6000
  */
 export const followUpgrade: Handler = async ({ query }, call) => {
   const { control } = call
-  if (!control.followUpgrade) return text(503, 'this agent takes no part in upgrades')
-  const answer = await withDetachedBudget(call, LIMIT_MS, (budget) => control.followUpgrade?.(budget) ?? NOT_ASKED)
+  const follow = control.followUpgrade?.bind(control)
+  if (!follow) return text(503, 'this agent takes no part in upgrades')
+  const answer = await withDetachedBudget(call, LIMIT_MS, follow)
   if (!answer.ok) return text(503, answer.text)
   const routers = query.get('routers')?.split(',').filter(isRouterName) ?? []
   const missing = await control.routing.awaitArrivals(routers, ROUTER_WAIT_MS, call.signal)
@@ -20,5 +21,3 @@ export const followUpgrade: Handler = async ({ query }, call) => {
     ? text(200, answer.text)
     : text(503, `these routers have not arrived: ${missing.join(', ')}`)
 }
-
-const NOT_ASKED = Promise.resolve({ ok: false, text: 'not asked' })

@@ -1,6 +1,6 @@
 import { errorText } from '../../cluster/text/error-text.ts'
-import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import type { Clock } from '../../ports/clock.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
+import { aborted, type Clock, inTime, withBudget } from '../../ports/clock.ts'
 import type { AgentControl, MemberStatus } from '../../ports/control.ts'
 import type { ObservationOutcome } from '../../ports/postgres-sql.ts'
 import { FAILED, isWorthAsking, NOT_ASKED, type ServerQueryResult } from './picture.ts'
@@ -46,7 +46,7 @@ export class Observer {
 
   /**
    * Returns an observation that this class asked for at most a second ago, or waits for a new one. A cached one is returned without a promise, so the
-   * hot path stays synchronous. A server is asked only if its state is `query`, `starting` or `restarting` (`isWorthAsking`).
+   * hot path stays synchronous. A server is asked only if its state is `running`, `starting` or `restarting` (`isWorthAsking`).
    * @param patienceMs how long to wait for the server before reporting that it does not answer
    */
   recent(status: MemberStatus, patienceMs: number): ServerQueryResult | Promise<ServerQueryResult> {
@@ -76,7 +76,7 @@ export class Observer {
   }
 
   /**
-   * Caches the outcome, unless it is a quick refusal by a server that is not `query` yet. A starting server may
+   * Caches the outcome, unless it is a quick refusal by a server that is not `running` yet. A starting server may
    * accept connections at any moment, so its refusal must not answer a later request or count as a hang.
    */
   #remember(outcome: ObservationOutcome, at: Instant, { role, state }: MemberStatus): void {
@@ -94,16 +94,10 @@ export class Observer {
     const query = this.#refresh(status)
     const waited = elapsedMs(query.since, this.#clock.now())
     const limitMs = hasFailed ? Math.max(0, WAIT_AFTER_FAILURE_MS - waited) : patienceMs
-    const timer = new AbortController()
-    const inTime = await Promise.race([
-      // A starting server may have refused the shared query before this request came, so it is asked once more.
-      query.done
-        .then(() => (sharesEarlierQuery && !this.#last ? this.#refresh(status).done : undefined))
-        .then(() => true),
-      this.#clock.sleep(limitMs, timer.signal).then(() => false),
-    ])
-    timer.abort()
-    return inTime && this.#last ? queryResultOf(this.#last.outcome) : FAILED
+    // A starting server may have refused the shared query before this request came, so it is asked once more.
+    const answered = query.done.then(() => (sharesEarlierQuery && !this.#last ? this.#refresh(status).done : undefined))
+    const isInTime = (await inTime(this.#clock, limitMs, answered)) !== null
+    return isInTime && this.#last ? queryResultOf(this.#last.outcome) : FAILED
   }
 
   /** Starts an observation, or joins the one under way. */
@@ -125,19 +119,13 @@ export class Observer {
    * agent's query does not.
    */
   async #ask(maxAgeMs: number, limitMs: number): Promise<ObservationOutcome> {
-    const limit = this.#clock.deadline(later(this.#clock.now(), limitMs))
-    const late = new Promise<ObservationOutcome>((resolve) => {
-      const end = (): void => resolve({ kind: 'unreachable', reason: `no answer within ${limitMs} ms` })
-      if (limit.signal.aborted) end()
-      else limit.signal.addEventListener('abort', end, { once: true })
-    })
-    const budget = { deadline: later(this.#clock.now(), limitMs), signal: limit.signal }
     try {
-      return await Promise.race([this.#control.observe(maxAgeMs, budget), late])
+      const outcome = await withBudget(this.#clock, limitMs, new AbortController().signal, (budget) =>
+        Promise.race([this.#control.observe(maxAgeMs, budget), aborted(budget.signal)]),
+      )
+      return outcome ?? { kind: 'unreachable', reason: `no answer within ${limitMs} ms` }
     } catch (error) {
       return { kind: 'unreachable', reason: errorText(error) }
-    } finally {
-      limit.done()
     }
   }
 }

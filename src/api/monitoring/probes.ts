@@ -21,11 +21,11 @@ export type Readiness = { readonly ready: true } | { readonly ready: false; read
 const READY: Readiness = { ready: true }
 
 /** Tells whether clients may be sent to this member (spec rest-api.md 6.5). The holder of the lock is always ready. */
-export function readiness(picture: MemberSnapshot, query: Target['query']): Readiness {
-  const { status, observation } = picture
+export function readiness(snapshot: MemberSnapshot, query: Target['query']): Readiness {
+  const { status, observation } = snapshot
   if (status.holdsLock) return READY
   if (status.state !== 'running') return notReady('PostgreSQL is not running')
-  if (!observation || picture.replicationState !== 'streaming')
+  if (!observation || snapshot.replicationState !== 'streaming')
     return notReady('PostgreSQL replication state is not streaming')
   const latestEnd = observation.walReceiver?.latestEndLsn
   if (!status.view && !latestEnd) return status.failsafeActive ? READY : notReady('DCS is not accessible')

@@ -65,16 +65,22 @@ export interface StatusTexts {
 
 /** Caches the serialized status document, because thousands of health checks may ask between two changes of this member. */
 export class StatusText {
-  #cached: { readonly status: MemberStatus; readonly look: ServerQueryResult; readonly texts: StatusTexts } | null =
-    null
+  #cached: {
+    readonly status: MemberStatus
+    readonly queryResult: ServerQueryResult
+    readonly texts: StatusTexts
+  } | null = null
 
-  /** Returns the document for the agent's `status` and for `look`, the result of the last status query to PostgreSQL. */
-  of(status: MemberStatus, look: ServerQueryResult): StatusTexts {
-    if (this.#cached && isSameQueryResult(this.#cached.look, look) && isSameStatus(this.#cached.status, status))
+  of(status: MemberStatus, queryResult: ServerQueryResult): StatusTexts {
+    if (
+      this.#cached &&
+      isSameQueryResult(this.#cached.queryResult, queryResult) &&
+      isSameStatus(this.#cached.status, status)
+    )
       return this.#cached.texts
-    const document = statusDocument(takeMemberSnapshot(status, look))
+    const document = statusDocument(takeMemberSnapshot(status, queryResult))
     const texts = { whole: spacedJson(document), shown: spacedJson(shownReport(document)) }
-    this.#cached = { status, look, texts }
+    this.#cached = { status, queryResult, texts }
     return texts
   }
 }

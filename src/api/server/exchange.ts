@@ -5,13 +5,14 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { ReadingControl } from '../../ports/control.ts'
 import { clientAddress } from '../access/access.ts'
 import { HttpCaller } from '../access/caller.ts'
-import { NO_BODY, parseTargetCached, type RequestBody, type Target } from '../request.ts'
+import { NO_BODY, parseTargetCached, type Target } from '../request.ts'
 import { type ApiResponse, bare, errorPage, text, unsupportedMethod } from '../response.ts'
-import { findRoute, type ReadOnlySite, type Route } from '../routes.ts'
-import { headerList } from './headers.ts'
+import { findRoute, type ObserverRoutes, type Route } from '../routes.ts'
+import { dateHeader, headerList } from './headers.ts'
 import { LiveCall } from './live-call.ts'
-import { streamAnswer } from './pour.ts'
+import { announcesBody, readBody } from './read-body.ts'
 import type { RestServerState, Service } from './service.ts'
+import { streamAnswer } from './stream-answer.ts'
 import { type WaitingAgent, waitingAnswer } from './waiting.ts'
 
 /* Takes one HTTP request from its route to its answer: size limits, access control, the body, the handler and the log line. */
@@ -23,16 +24,12 @@ import { type WaitingAgent, waitingAnswer } from './waiting.ts'
 export type AnyService =
   | Service
   | (RestServerState & { readonly agent: WaitingAgent })
-  | (Service<ReadingControl> & Pick<ReadOnlySite, 'routes'>)
+  | (Service<ReadingControl> & Pick<ObserverRoutes, 'routes'>)
 
 /** An observer changes nothing, so it answers any other method with 405. */
 const READS = ['GET', 'HEAD', 'OPTIONS']
 const READ_ONLY = 'This is an observer: it changes nothing. Use patronictl, or the REST API of Patroni.'
 
-/** No configuration document comes near this size, and the DCS itself accepts less. */
-const BODY_BYTES_MAX = 2 * 1024 * 1024
-/** The limit for the total size of all request bodies that are being read at the same time. */
-const BODIES_BYTES_MAX = 16 * 1024 * 1024
 const REQUEST_LINE_MAX = 65_536
 const HEADERS_MAX = 100
 const LOGGED_TARGET_MAX = 500
@@ -149,40 +146,6 @@ function isKeptAlive(request: IncomingMessage, { isStopping }: RestServerState):
   return !agent?.startsWith('Patroni/') || request.headers.connection?.toLowerCase() === 'keep-alive'
 }
 
-function announcesBody({ headers }: IncomingMessage): boolean {
-  return headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
-}
-
-/** @returns `null` if too many large bodies are being read */
-async function readBody(
-  message: IncomingMessage,
-  { readsBody }: Pick<Route, 'readsBody'>,
-  service: RestServerState,
-): Promise<RequestBody | null> {
-  if (!readsBody || !announcesBody(message)) return NO_BODY
-  if (Number(message.headers['content-length'] ?? 0) > BODY_BYTES_MAX) return { kind: 'too-large' }
-  const chunks: Buffer[] = []
-  // A small body, such as a heartbeat's, has arrived with its headers, and needs no iterator.
-  if (message.complete && message.readableLength <= BODY_BYTES_MAX) {
-    for (let chunk: unknown = message.read(); chunk !== null; chunk = message.read()) chunks.push(chunk as Buffer)
-    return { kind: 'bytes', bytes: Buffer.concat(chunks) }
-  }
-  let size = 0
-  try {
-    // Leaving the loop must not close the connection, because the answer still has to go out on it.
-    for await (const chunk of message.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-      size += chunk.length
-      service.bodyBytes += chunk.length
-      if (size > BODY_BYTES_MAX) return { kind: 'too-large' }
-      if (service.bodyBytes > BODIES_BYTES_MAX) return null
-      chunks.push(chunk)
-    }
-    return { kind: 'bytes', bytes: Buffer.concat(chunks) }
-  } finally {
-    service.bodyBytes -= size
-  }
-}
-
 function internalErrorAnswer(
   request: IncomingMessage,
   remoteAddress: string | undefined,
@@ -199,37 +162,21 @@ function internalErrorAnswer(
   return errorPage(500)
 }
 
-let dateText = ''
-let dateSecond = -1
-
-/** The Date header is cached for each second. */
-export function dateHeader(wallMs: number): string {
-  const second = Math.floor(wallMs / 1000)
-  if (second !== dateSecond) {
-    dateSecond = second
-    dateText = new Date(wallMs).toUTCString()
-  }
-  return dateText
-}
-
 function send(request: IncomingMessage, response: ServerResponse, answer: ApiResponse, service: RestServerState): void {
   if (response.destroyed || response.headersSent) return
-  // The shape `bare` is a status without a body, and `page` is an HTML error page, which always ends the connection.
   const isBare = answer.shape === 'bare' || request.method === 'HEAD' || request.method === 'OPTIONS'
   const shown = isBare ? bare(answer.status) : answer
   // The connection is closed rather than wait for the rest of a body that no handler reads.
-  if (shown.shape === 'page' || (announcesBody(request) && !request.complete)) response.shouldKeepAlive = false
+  if (shown.shape === 'error page' || (announcesBody(request) && !request.complete)) response.shouldKeepAlive = false
   response.sendDate = false
   const headers = headerList(shown, service.headers, dateHeader(service.clock.wallMs()))
   if (answer.reason) response.writeHead(answer.status, answer.reason, headers)
   else response.writeHead(answer.status, headers)
-  // `more` is the source of an answer that is streamed, piece by piece.
   if (shown.more) {
     void streamAnswer(shown.more, response, service.clock)
     return
   }
   response.end(shown.body)
-  // The server keeps track of answers that their clients have not read yet.
   service.unread.watch(request.socket, response)
 }
 

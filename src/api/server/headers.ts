@@ -39,7 +39,7 @@ const CONTENT_TYPES = {
   json: 'application/json',
   metrics: 'text/plain',
   yaml: 'application/yaml',
-  page: 'text/html;charset=utf-8',
+  'error page': 'text/html;charset=utf-8',
   dashboard: 'text/html;charset=utf-8',
   lines: 'application/x-ndjson',
 } as const
@@ -48,14 +48,27 @@ const CONTENT_TYPES = {
 export function headerList(response: ApiResponse, settings: HeaderSettings, date: string): string[] {
   if (response.shape === 'bare') return ['Content-Length', '0']
   const list = ['Server', settings.server, 'Date', date]
-  const isPage = response.shape === 'page'
-  if (isPage) list.push('Connection', 'close')
+  const isErrorPage = response.shape === 'error page'
+  if (isErrorPage) list.push('Connection', 'close')
   for (const [name, value] of response.headers ?? []) list.push(name, value)
   // Texts are sent as text/html for compatibility. One that contains markup may echo a client's input, so it goes as text/plain.
   if (response.shape === 'text' && response.body.includes('<'))
     list.push('Content-Type', 'text/plain', 'X-Content-Type-Options', 'nosniff')
   else list.push('Content-Type', CONTENT_TYPES[response.shape])
-  if (!isPage) list.push(...settings.extra)
+  if (!isErrorPage) list.push(...settings.extra)
   if (!response.more) list.push('Content-Length', String(Buffer.byteLength(response.body)))
   return list
+}
+
+let dateText = ''
+let dateSecond = -1
+
+/** The Date header is cached for each second. */
+export function dateHeader(wallMs: number): string {
+  const second = Math.floor(wallMs / 1000)
+  if (second !== dateSecond) {
+    dateSecond = second
+    dateText = new Date(wallMs).toUTCString()
+  }
+  return dateText
 }

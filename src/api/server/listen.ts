@@ -17,7 +17,7 @@ export function parseListen(text: string): ListenAddress | null {
 
 export type ListenOutcome =
   | { readonly kind: 'listening'; readonly server: Server; readonly address: string; readonly port: number }
-  | { readonly kind: 'failed'; readonly reason: string; readonly isTaken: boolean }
+  | { readonly kind: 'failed'; readonly reason: string; readonly isInUse: boolean }
 
 export interface ListenOptions {
   /** This many connections may wait to be accepted. */
@@ -33,7 +33,7 @@ export async function listen(text: string, options: ListenOptions): Promise<List
   const wanted = parseListen(text)
   if (!wanted) {
     const reason = `Invalid "restapi" config: expected <HOST>:<PORT> for "listen", but got "${text}"`
-    return { kind: 'failed', reason, isTaken: false }
+    return { kind: 'failed', reason, isInUse: false }
   }
   let error: NodeJS.ErrnoException | null = null
   for (const host of await addresses(wanted.host)) {
@@ -47,7 +47,7 @@ export async function listen(text: string, options: ListenOptions): Promise<List
   return {
     kind: 'failed',
     reason: `The REST API cannot listen on ${shown} (restapi.listen)${why}`,
-    isTaken: error?.code === 'EADDRINUSE',
+    isInUse: error?.code === 'EADDRINUSE',
   }
 }
 

@@ -7,20 +7,20 @@ import { LiveCall } from './live-call.ts'
 import type { Service } from './service.ts'
 
 function callOn(destroyed: boolean) {
-  const waiting = new Set<AbortController>()
+  const requestAborts = new Set<AbortController>()
   const wire = Object.assign(new EventEmitter(), { destroyed })
-  const { signal } = new LiveCall({ waiting } as Service, {} as MemberStatus, wire, TRUSTED)
-  return { signal, waiting, wire }
+  const { signal } = new LiveCall({ requestAborts } as Service, {} as MemberStatus, wire, TRUSTED)
+  return { signal, requestAborts, wire }
 }
 
 test('a waiting request is registered, so that a stop of the server can abort it, and is aborted and unregistered when its client disconnects', () => {
-  const { signal, waiting, wire } = callOn(false)
-  assert.deepEqual([signal.aborted, waiting.size], [false, 1])
+  const { signal, requestAborts, wire } = callOn(false)
+  assert.deepEqual([signal.aborted, requestAborts.size], [false, 1])
   wire.emit('close')
-  assert.deepEqual([signal.aborted, waiting.size], [true, 0])
+  assert.deepEqual([signal.aborted, requestAborts.size], [true, 0])
 })
 
 test('a request whose client has already disconnected is aborted at once, and is not registered with the server as waiting', () => {
-  const { signal, waiting } = callOn(true)
-  assert.deepEqual([signal.aborted, waiting.size], [true, 0])
+  const { signal, requestAborts } = callOn(true)
+  assert.deepEqual([signal.aborted, requestAborts.size], [true, 0])
 })

@@ -62,7 +62,6 @@ export class LiveCall<Control extends ReadingControl> implements Call<Control> {
     return this.#service.dashboard
   }
 
-  /** `guarded` means that the API is configured with a password or with client certificates. */
   get access(): Call['access'] {
     return needsCredentials(this.#service.config) ? 'guarded' : 'open'
   }
@@ -75,16 +74,16 @@ export class LiveCall<Control extends ReadingControl> implements Call<Control> {
     return this.#service.openApi
   }
 
-  /** Aborts when the client disconnects, or when the REST server stops and aborts every controller in its set `waiting`. */
+  /** Aborts when the client disconnects, or when the REST server stops. */
   get signal(): AbortSignal {
     if (!this.#abort) {
       const abort = new AbortController()
-      const { waiting } = this.#service
+      const { requestAborts } = this.#service
       const end = (): void => {
-        waiting.delete(abort)
+        requestAborts.delete(abort)
         abort.abort(new Error('the client is gone'))
       }
-      waiting.add(abort)
+      requestAborts.add(abort)
       if (this.#connection.destroyed) end()
       else this.#connection.once('close', end)
       this.#abort = abort

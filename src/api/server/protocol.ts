@@ -1,13 +1,13 @@
-import http from 'node:http'
+import http, { STATUS_CODES } from 'node:http'
 import https from 'node:https'
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { clientAddress } from '../access/access.ts'
 import { hasPeerCertificate } from '../access/caller.ts'
 import { type ApiResponse, errorPage, unsupportedMethod } from '../response.ts'
-import { type AnyService, dateHeader, serve } from './exchange.ts'
+import { type AnyService, serve } from './exchange.ts'
 import { refuseFloods } from './floods.ts'
-import { printAnswer } from './print-answer.ts'
+import { dateHeader, type HeaderSettings, headerList } from './headers.ts'
 import type { TlsMaterial } from './tls-material.ts'
 
 /** Idle connections are closed after this time. The pools of common clients close theirs sooner, so the client is the one that closes. */
@@ -36,9 +36,9 @@ export interface Protocol {
 /** @param material the certificates and TLS options; `null` for plain HTTP */
 export function createProtocol(material: TlsMaterial | null, service: AnyService): Protocol {
   let isRetired = false
+  const mayKeepAlive = (): boolean => !isRetired
   const onRequest = (request: http.IncomingMessage, response: http.ServerResponse): void =>
-    // The requests of one connection are served one after another. The last argument tells `serve` whether the connection may stay open.
-    service.connections.inTurn(request.socket, response, () => serve(request, response, service, () => !isRetired))
+    service.connections.inTurn(request.socket, response, () => serve(request, response, service, mayKeepAlive))
   const options: http.ServerOptions = {
     keepAliveTimeout: KEEP_ALIVE_MS,
     headersTimeout: REQUEST_LIMIT_MS,
@@ -55,7 +55,6 @@ export function createProtocol(material: TlsMaterial | null, service: AnyService
   server.on('clientError', (error: NodeJS.ErrnoException & { rawPacket?: Buffer }, socket) =>
     refuse(error, socket as Socket, service),
   )
-  // `refuseFloods` disconnects a client that puts hundreds of requests into one packet.
   server.on(material ? 'secureConnection' : 'connection', refuseFloods)
   if (material) watchHandshakes(server as https.Server, material, service)
   // This HTTP server never listens itself. Node.js starts its checks for request timeouts only on the `listening` event, so that is emitted here.
@@ -113,4 +112,12 @@ function refusal({ code, rawPacket }: NodeJS.ErrnoException & { rawPacket?: Buff
   if (code === 'ERR_HTTP_REQUEST_TIMEOUT') return errorPage(408)
   const method = /^[A-Za-z-]{1,32}(?= )/.exec(rawPacket?.toString('latin1', 0, 40) ?? '')
   return code === 'HPE_INVALID_METHOD' && method ? unsupportedMethod(method[0]) : errorPage(400)
+}
+
+/** Serializes an answer as HTTP/1.1 text, for a caller that writes to the socket itself instead of through `node:http`. */
+function printAnswer(answer: ApiResponse, settings: HeaderSettings, date: string): string {
+  const list = headerList(answer, settings, date)
+  const lines = list.flatMap((name, i) => (i % 2 === 0 ? [`${name}: ${list[i + 1]}`] : []))
+  const reason = answer.reason ?? STATUS_CODES[answer.status] ?? ''
+  return `HTTP/1.1 ${answer.status} ${reason}\r\n${lines.join('\r\n')}\r\n\r\n${String(answer.body)}`
 }

@@ -1,17 +1,16 @@
 import { readFile } from 'node:fs/promises'
 import type { Server, Socket } from 'node:net'
 import { dirname, join } from 'node:path'
-import { later } from '../../cluster/time.ts'
 import type { RestapiConfig } from '../../config/types.ts'
 import { NameCache } from '../../http/lookup.ts'
-import type { Clock } from '../../ports/clock.ts'
+import { type Clock, inTime } from '../../ports/clock.ts'
 import type { AgentControl, ReadingControl } from '../../ports/control.ts'
 import type { Log } from '../../ports/log.ts'
 import { Allowlist, type Names } from '../access/allowlist.ts'
 import { Dashboard } from '../dashboard/survey.ts'
 import { Observer } from '../monitoring/observer.ts'
 import { StatusText } from '../monitoring/status-text.ts'
-import type { ReadOnlySite } from '../routes.ts'
+import type { ObserverRoutes } from '../routes.ts'
 import { Connections } from './connections.ts'
 import type { AnyService } from './exchange.ts'
 import { headerSettings } from './headers.ts'
@@ -29,13 +28,11 @@ export type StartOutcome =
 
 export interface RestServerParts {
   /** What the server serves: a running agent, an agent that is still waiting to start, or `matriarch observe`, which offers only reading routes. */
-  readonly control: AgentControl | WaitingAgent | ReadOnlySite
+  readonly control: AgentControl | WaitingAgent | ObserverRoutes
   readonly clock: Clock
   readonly log: Log
   /** `GET /openapi.yaml` serves this file, or none with `null`. The default is the one that is installed with the program. */
   readonly openApiFile?: string | null
-  /** `GET /dashboard` serves this file, or none with `null`. The default is the one that is installed with the program. */
-  readonly pageFile?: string | null
   /** This resolves the host names in the allowlist. The default is the system's resolver. */
   readonly names?: Names
 }
@@ -50,7 +47,7 @@ export class RestServer {
 
   constructor(parts: RestServerParts, config: RestapiConfig) {
     const { control, clock, log, openApiFile = installedOpenApiFile(process.argv[1]) } = parts
-    const { pageFile = installedPage(process.argv[1]) } = parts
+    const pageFile = installedPage(process.argv[1])
     // Of the three kinds of `control`, only `matriarch observe` has a `reader`, and only a running agent has `status`.
     const { version } = 'reader' in control ? control.reader.status() : 'status' in control ? control.status() : control
     const common: RestServerState = {
@@ -67,7 +64,7 @@ export class RestServer {
       headers: headerSettings(config, version, log),
       isStopping: false,
       isStatusOnly: false,
-      waiting: new Set(),
+      requestAborts: new Set(),
     }
     // An agent that waits to start gets only the `common` state. The others also report on a server, whose status query the `Observer` shares.
     const serviceOf = <Control extends ReadingControl>(given: Control): Service<Control> => ({
@@ -104,15 +101,12 @@ export class RestServer {
 
   /** Takes no more connections, waits for requests under way up to `graceMs`, then ends them. */
   async stop(graceMs: number): Promise<void> {
-    const { clock, waiting } = this.#service
+    const { clock, requestAborts } = this.#service
     this.#service.isStopping = true
     const closed = closeServer(this.#listener)
     this.#protocol?.retire()
-    // `waiting` has an `AbortController` for each request that waits for something.
-    for (const abort of waiting) abort.abort(new Error('the REST server stops'))
-    const grace = clock.deadline(later(clock.now(), graceMs))
-    await Promise.race([closed, clock.sleep(graceMs, grace.signal)])
-    grace.done()
+    for (const abort of requestAborts) abort.abort(new Error('the REST server stops'))
+    await inTime(clock, graceMs, closed)
     this.#protocol?.destroy()
     // The HTTP server does not know the connections whose TLS handshake is unfinished, so they are closed here.
     this.#service.connections.destroy()
@@ -150,8 +144,8 @@ export class RestServer {
     let outcome = await listen(config.listen, options)
     const oldAddress = old?.listening ? addressOf(old) : null
     const isSamePort = oldAddress?.kind === 'listening' && oldAddress.port === parseListen(config.listen)?.port
-    if (outcome.kind === 'failed' && outcome.isTaken && old && isSamePort) {
-      // The address is in use (`isTaken`), perhaps by this server's own old socket: `*:8008` and `192.0.2.1:8008` cannot be bound at the same time.
+    if (outcome.kind === 'failed' && outcome.isInUse && old && isSamePort) {
+      // This server's own old socket may have the address: `*:8008` and `192.0.2.1:8008` cannot be bound at the same time.
       old.close()
       outcome = await listen(config.listen, options)
       if (outcome.kind === 'failed') {

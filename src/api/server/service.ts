@@ -32,8 +32,8 @@ export interface RestServerState {
   isStopping: boolean
   /** The agent is ending. Only `GET /patroni` is answered, so this member is gone for load balancers and routers. */
   isStatusOnly: boolean
-  /** These requests wait for something, and are aborted when the server stops. */
-  readonly waiting: Set<AbortController>
+  /** One for each request that waits for something. They are aborted when the server stops. */
+  readonly requestAborts: Set<AbortController>
 }
 
 /** Adds what the handlers need of the agent. */

@@ -41,8 +41,8 @@ export async function waitingAnswer(
       if (query.get('live') === '1') return text(503, 'ask without live')
       return jsonText(200, JSON.stringify(waitingState({ name, scope, group, at: wallMs, waitedMs: agent.waitedMs() })))
     default:
-      // Routes other than `/patroni` get a plain text. Patroni and older releases answer an unknown path with a status document, so routers and
-      // matriarchctl would mistake this agent for one of those if it sent such a document.
+      // Routes other than `/patroni` get a plain text. Patroni answers an unknown path with a status document, so routers and
+      // matriarchctl would mistake this agent for Patroni if it sent such a document.
       if (Object.hasOwn(ROUTES, segment) && segment !== 'patroni') return text(503, reason)
       return json(503, { state: 'unknown', problems: [{ code, text: reason }], patroni: { version, scope, name } })
   }

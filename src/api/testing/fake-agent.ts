@@ -262,7 +262,6 @@ export function fakeAgent(
       note('receiveFarewell', release)
       return agent.answers.receiveFailsafeRelease?.(release) ?? true
     },
-    terminate: () => note('terminate'),
   }
   return agent
 }

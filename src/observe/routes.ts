@@ -1,19 +1,18 @@
 import { type ReadingCall, type ReadingHandler, withRequestBudget } from '../api/call.ts'
 import { dashboard } from '../api/dashboard/endpoints.ts'
 import { activity } from '../api/endpoints/activity-endpoint.ts'
-import { checkup } from '../api/endpoints/checkup-endpoint.ts'
+import { checkup } from '../api/endpoints/checks.ts'
 import { journal } from '../api/endpoints/journal-page.ts'
 import { gauge, METRICS, metricsText } from '../api/monitoring/metrics.ts'
 import { takeMemberSnapshot } from '../api/monitoring/picture.ts'
 import { bare, json, text } from '../api/response.ts'
-import type { ReadOnlySite, Route } from '../api/routes.ts'
+import type { ObserverRoutes, Route } from '../api/routes.ts'
 import { pendingRequest } from '../cluster/keys/failover-request.ts'
 import { adjustedTiming, MINIMUM_GUARDED_TIMING } from '../cluster/settings/settings.ts'
 import { smallestSafeTimeoutMs } from '../cluster/silences.ts'
-import * as s from '../cluster/text/schema.ts'
+import { readFields } from '../cluster/text/schema.ts'
 import { conversionText } from '../diagnostics/conversion.ts'
 import { migratingMembersOf } from '../diagnostics/migration.ts'
-import { LatentFault } from '../ports/checkup.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { ReadingControl } from '../ports/control.ts'
 import type { MemberReply } from '../ports/insight.ts'
@@ -21,7 +20,7 @@ import { documentOf, readingControl } from './control.ts'
 import { differencesFromPatroni, whyNoFastFailover } from './migration.ts'
 import { reportText } from './print.ts'
 import { readMeasured } from './record.ts'
-import { type ObserverMeasurements, type Report, reportOf } from './report.ts'
+import { Findings, type ObserverMeasurements, type Report, reportOf } from './report.ts'
 import { type Watch, withPortOffset } from './watch.ts'
 
 /*
@@ -34,7 +33,7 @@ const SERVER_SAMPLE_LIMIT_MS = 2000
 const PAGE_PATHS = ['', '/', '/state', '/member', '/journal', '/history'].map((path) => `/dashboard${path}`)
 
 /** An observer's routes are guarded as an agent's are. It has no health checks, so no load balancer can take it for a member. */
-export function observerRoutes(watch: Watch): ReadOnlySite {
+export function observerRoutes(watch: Watch): ObserverRoutes {
   const open = (handler: ReadingHandler): Route<ReadingControl> => ({ handler, guard: null, readsBody: false })
   const guarded = (handler: ReadingHandler): Route<ReadingControl> => ({ ...open(handler), guard: 'members-of-view' })
   const report: ReadingHandler = async ({ query }, call) => {
@@ -58,11 +57,11 @@ export function observerRoutes(watch: Watch): ReadOnlySite {
   }
 }
 
-/** This observer's part of the report. `troubles` are the failures of its own work, and `obstacle` says why fast failover could not be used. */
+/** This observer's part of the report. */
 function ownMeasurements({
   recorder,
   ports,
-  troubles,
+  failingSources,
   file,
   settings,
   latentFaults,
@@ -71,7 +70,7 @@ function ownMeasurements({
   return {
     ...recorder.measured(ports.clock.now()),
     // The report can be read without credentials, so it quotes no error and no line of pg_hba.conf.
-    troubles: [...troubles.keys()].map((what) => `${what}: unavailable, see this observer's log`),
+    troubles: [...failingSources.keys()].map((what) => `${what}: unavailable, see this observer's log`),
     migration: [
       ...(file.awaitsConversion ? conversionText(ports.name, roundTrips) : []),
       ...differencesFromPatroni(file, settings),
@@ -83,14 +82,13 @@ function ownMeasurements({
 
 async function gatherReport(watch: Watch, { control: { insight } }: ReadingCall, budget: Budget): Promise<Report> {
   const { view, settings, dynamic } = watch
-  const { name: teller, scope, clock, portOffset, get } = watch.ports
+  const { name: reportedBy, scope, clock, portOffset, get } = watch.ports
   const ask = async (apiUrl: string | null, endpoint: string): Promise<MemberReply> =>
     apiUrl === null ? { kind: 'silent', reason: 'it has no REST address' } : get(apiUrl, { endpoint }, budget)
   const members = (view?.members ?? []).map(({ name, data }) => ({ name, apiUrl: data.apiUrl }))
-  // `teller` is this observer's own member, which compiles the report. The observers of all other members are asked, including members whose keys
-  // have expired.
+  // The observers of members whose keys have expired are asked too.
   const others = new Map([...insight.lostMembers(), ...members].map(({ name, apiUrl }) => [name, apiUrl]))
-  others.delete(teller)
+  others.delete(reportedBy)
   const observerRequests = [...others].map(async ([name, apiUrl]) => {
     const measurements = parseMeasurements(await ask(apiUrl, 'report/member'), name, scope)
     return [name, measurements] as const
@@ -110,7 +108,7 @@ async function gatherReport(watch: Watch, { control: { insight } }: ReadingCall,
     ttl: adjustedTiming(dynamic, MINIMUM_GUARDED_TIMING).timing.ttl,
     isMoving: pendingRequest(view.failover) !== null,
   }
-  const facts = { scope, teller, wallMs, dynamic, observers: new Map([[teller, own], ...observers]) }
+  const facts = { scope, reportedBy, wallMs, dynamic, observers: new Map([[reportedBy, own], ...observers]) }
   return reportOf({ ...facts, cluster: insight.isStoreSilent() ? null : cluster })
 }
 
@@ -122,24 +120,15 @@ function whyNot(reply: MemberReply): string {
 function parseMeasurements(reply: MemberReply, name: string, scope: string): ObserverMeasurements | string {
   const document = documentOf(reply)
   const measured = document?.['name'] === name && document['scope'] === scope ? readMeasured(document) : null
-  return measured ? { ...measured, ...s.readFields(Findings, document) } : whyNot(reply)
+  return measured ? { ...measured, ...readFields(Findings, document) } : whyNot(reply)
 }
-
-const Findings = s.lazy(() =>
-  s.object({
-    troubles: s.atMost(1000, s.listOf(s.line(1000))),
-    migration: s.atMost(1000, s.listOf(s.line(1000))),
-    obstacle: s.orNull(s.line(1000, s.nonEmptyText)),
-    latent_faults: s.orNull(s.atMost(1000, s.goodItems(LatentFault))),
-  }),
-)
 
 /**
  * The `patroni_` metrics are left out, because Patroni serves them and a second source would count each member twice. The agent's `matriarch_`
  * metrics, such as those of disks, slots and synchronous standbys, are served beside the observer's own.
  */
 async function metrics({ recorder, ports }: Watch, call: ReadingCall): Promise<ReturnType<typeof text>> {
-  const serverSample = await call.observer.recent(call.status, SERVER_SAMPLE_LIMIT_MS)
+  const queryResult = await call.observer.recent(call.status, SERVER_SAMPLE_LIMIT_MS)
   const { silences, heartbeatMs, dcsGapMs } = recorder.measured(ports.clock.now())
   const longestMs = silences[0]?.ms ?? null
   const safeMs = longestMs === null ? null : smallestSafeTimeoutMs(longestMs)
@@ -153,7 +142,7 @@ async function metrics({ recorder, ports }: Watch, call: ReadingCall): Promise<R
     ...METRICS.filter(({ name }) => name.startsWith('matriarch_')),
     ...own.map(([name, help, ms]) => gauge(`matriarch_${name}_seconds`, help, () => ms && Math.round(ms) / 1000)),
   ]
-  const picture = takeMemberSnapshot({ ...call.status, name: ports.name }, serverSample)
-  const outlook = { disks: ports.host.disks(), successors: null, leaseLeftMs: null }
-  return { status: 200, shape: 'metrics', body: metricsText(picture, outlook, shown) }
+  const snapshot = takeMemberSnapshot({ ...call.status, name: ports.name }, queryResult)
+  const context = { disks: ports.host.disks(), successors: null, leaseLeftMs: null }
+  return { status: 200, shape: 'metrics', body: metricsText(snapshot, context, shown) }
 }

@@ -4,7 +4,7 @@ import { ManualClock } from '../api/testing/clocks.ts'
 import { primarySeen } from '../api/testing/fake-agent.ts'
 import { budgetOf } from '../ports/clock.ts'
 import type { ObservationOutcome } from '../ports/postgres-sql.ts'
-import { SharedStatusQuery } from './observer.ts'
+import { SharedStatusQuery } from './status-query.ts'
 
 test('the agent reuses a recent answer of PostgreSQL for the REST server, but not a refusal', async () => {
   const clock = new ManualClock()

@@ -1,6 +1,5 @@
 import type { Writable } from 'node:stream'
-import { later } from '../../cluster/time.ts'
-import type { Clock } from '../../ports/clock.ts'
+import { aborted, type Clock, withBudget } from '../../ports/clock.ts'
 
 /** A client that has not read for this long loses its connection. */
 const UNREAD_MAX_MS = 30_000
@@ -24,12 +23,9 @@ export async function streamAnswer(source: AsyncIterable<string>, response: Writ
 }
 
 async function isDrained(response: Writable, gone: AbortSignal, clock: Clock): Promise<boolean> {
-  const wait = clock.deadline(later(clock.now(), UNREAD_MAX_MS), gone)
-  const drained = await Promise.race([
-    new Promise<true>((resolve) => response.once('drain', () => resolve(true))),
-    new Promise<false>((resolve) => wait.signal.addEventListener('abort', () => resolve(false), { once: true })),
-  ])
-  wait.done()
+  const drained = await withBudget(clock, UNREAD_MAX_MS, gone, ({ signal }) =>
+    Promise.race([new Promise<true>((resolve) => response.once('drain', () => resolve(true))), aborted(signal)]),
+  )
   if (!drained) response.destroy()
-  return drained
+  return drained === true
 }

@@ -1,7 +1,6 @@
 import { errorText } from '../cluster/text/error-text.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
-import type { Budget, Clock } from '../ports/clock.ts'
-import { aborted } from '../ports/clock.ts'
+import { aborted, type Budget, type Clock, withBudget } from '../ports/clock.ts'
 import type { ObservationOutcome, ServerSql } from '../ports/postgres-sql.ts'
 
 /** How long the status query may take, whatever the deadlines of its callers. */
@@ -33,13 +32,13 @@ export class SharedStatusQuery {
 
   async #query(): Promise<ObservationOutcome> {
     const startedAt = this.#clock.now()
-    const { signal, done } = this.#clock.deadline((startedAt + QUERY_LIMIT_MS) as Instant)
     try {
-      this.#last = await this.#sql.observeNow(signal)
+      this.#last = await withBudget(this.#clock, QUERY_LIMIT_MS, new AbortController().signal, ({ signal }) =>
+        this.#sql.observeNow(signal),
+      )
     } catch (error) {
       this.#last = { kind: 'unreachable', reason: errorText(error) }
     } finally {
-      done()
       this.#lastAt = startedAt
       this.#running = null
     }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Writable } from 'node:stream'
 import { test } from 'node:test'
 import { ManualClock } from '../testing/clocks.ts'
-import { streamAnswer } from './pour.ts'
+import { streamAnswer } from './stream-answer.ts'
 
 async function* numbers(made: number[]): AsyncGenerator<string> {
   for (let i = 0; ; i += 1) {

@@ -8,7 +8,7 @@ import { viewFromKeys } from '../cluster/keys/view.ts'
 import type { MemberReply } from '../ports/insight.ts'
 import type { ObserverPorts } from '../ports/observer.ts'
 import { systemClock as clock } from '../system/clock.ts'
-import { observerRoutes } from './site.ts'
+import { observerRoutes } from './routes.ts'
 import { Watch } from './watch.ts'
 
 const ignore = (): void => {}
@@ -51,7 +51,7 @@ async function observer(
         : { kind: 'silent', reason: 'ECONNREFUSED' }
     },
     host: { disks: () => [], problems: () => [], examine: async () => {}, activity: unused, checkup: unused },
-    lost: { note: () => {}, list: () => [] },
+    lostMembers: { note: () => {}, list: () => [] },
     async roundTrips() {
       end.abort()
       return { n1: 2 }

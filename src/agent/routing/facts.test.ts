@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { viewOf } from '../../api/testing/fake-agent.ts'
-import { isGoodForReaders, isNearPrimary } from './readers.ts'
+import { isGoodForReaders, isNearPrimary } from './facts.ts'
 
 const FIT = { role: 'replica', state: 'running', replication_state: 'streaming', replay_lsn: 900 }
 const CASES: readonly (readonly [title: string, member: object, isGood: boolean])[] = [
