@@ -5,8 +5,9 @@ import {
   TIMING_KEYS,
   type Timing,
 } from '../cluster/settings/settings.ts'
-import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject, sectionOf } from '../cluster/text/json.ts'
 import { isTruthy, textForm } from '../cluster/text/values.ts'
+import { onlyKeys, withoutKeys } from './document-path.ts'
 import { LOCAL_ONLY, STANDBY_CLUSTER_KEYS } from './dynamic-keys.ts'
 import { checkedDynamicParameters, parametersMapping } from './enforced-parameters.ts'
 import type { Finding } from './sections/section.ts'
@@ -41,14 +42,13 @@ export function readDynamic(
   const lastGood = adjustedTiming(previous, minimum).timing
   const { timing, warnings } = adjustedTiming(given, minimum, lastGood)
   const document = withGoodSections(withTiming(given, timing), previous)
-  const { postgresql, standby_cluster: standby } = document
-  const section = isObject(postgresql) ? postgresql : {}
+  const section = sectionOf(document, 'postgresql')
   const checked = checkedDynamicParameters(parametersMapping(section['parameters']) ?? {})
   return {
     document,
     timing,
-    standbyCluster: only(isObject(standby) ? standby : {}, STANDBY_CLUSTER_KEYS),
-    postgresql: { ...without(section, LOCAL_ONLY), parameters: checked.parameters },
+    standbyCluster: onlyKeys(sectionOf(document, 'standby_cluster'), STANDBY_CLUSTER_KEYS),
+    postgresql: { ...withoutKeys(section, LOCAL_ONLY), parameters: checked.parameters },
     findings: [
       ...dynamicFindings(given),
       ...warnings.map((message): Finding => ({ severity: 'warning', path: [], message })),
@@ -71,23 +71,14 @@ function withGoodSections(document: JsonObject, previous: JsonObject): JsonObjec
   const good = ['postgresql', 'standby_cluster'].reduce((all, key) => withGoodMapping(all, previous, key), document)
   const { postgresql } = good
   if (!isObject(postgresql) || parametersMapping(postgresql['parameters']) !== null) return good
-  const before = isObject(previous['postgresql']) ? previous['postgresql'] : {}
-  return { ...good, postgresql: withGoodMapping(postgresql, before, 'parameters') }
+  return { ...good, postgresql: withGoodMapping(postgresql, sectionOf(previous, 'postgresql'), 'parameters') }
 }
 
 /** Keeps the value of `key` if it is a mapping or empty. Any other value is replaced by the previous one, or removed if there was none. */
 function withGoodMapping(document: JsonObject, previous: JsonObject, key: string): JsonObject {
   const value = document[key]
   if (isObject(value) || !isTruthy(value)) return document
-  const { [key]: _, ...others } = document
+  const others = withoutKeys(document, [key])
   const before = previous[key]
   return before === undefined ? others : { ...others, [key]: before }
-}
-
-function only(document: JsonObject, keys: readonly string[]): JsonObject {
-  return Object.fromEntries(Object.entries(document).filter(([key]) => keys.includes(key)))
-}
-
-function without(document: JsonObject, keys: readonly string[]): JsonObject {
-  return Object.fromEntries(Object.entries(document).filter(([key]) => !keys.includes(key)))
 }

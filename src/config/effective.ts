@@ -6,11 +6,12 @@
 
 import { TRUTHY_TAGS, tagConflicts } from '../cluster/keys/tags.ts'
 import { MINIMUM_TIMING, type Timing } from '../cluster/settings/settings.ts'
-import { isObject, type JsonObject } from '../cluster/text/json.ts'
+import { isObject, type JsonObject, sectionOf } from '../cluster/text/json.ts'
 import { isTruthy, textForm } from '../cluster/text/values.ts'
+import { bootstrapDcs } from './document-path.ts'
 import { type DynamicConfiguration, readDynamic } from './dynamic.ts'
 import { parametersMapping } from './enforced-parameters.ts'
-import { likelyMistakes } from './left-as-found.ts'
+import { likelyMistakes } from './validation/likely-mistakes.ts'
 import { type LocalConfiguration, locate, type Source } from './local.ts'
 import { mergedDocument, validCitus } from './merged-document.ts'
 import { type Finding, Section } from './sections/section.ts'
@@ -82,7 +83,7 @@ export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
 
 /** Adds the origin to the findings of the dynamic document, which is either the DCS or `bootstrap.dcs` in the file. */
 function dynamicProblems(findings: readonly Finding[], dynamic: JsonObject, local: LocalConfiguration): Problem[] {
-  if (dynamic === bootstrapDocument(local.document))
+  if (dynamic === bootstrapDcs(local.document))
     return findings.map((one) => withLocation(belowBootstrap(one), local))
   const file = 'dynamic configuration'
   return findings.map((one) => ({ ...withLocation(one, local), file: one.path.length === 0 ? null : file, line: null }))
@@ -90,13 +91,8 @@ function dynamicProblems(findings: readonly Finding[], dynamic: JsonObject, loca
 
 /** Returns the findings in `bootstrap.dcs`, with which a new cluster would begin. */
 export function bootstrapWarnings(local: LocalConfiguration): Problem[] {
-  const document = bootstrapDocument(local.document)
+  const document = bootstrapDcs(local.document)
   return document ? readDynamic(document).findings.map((one) => withLocation(belowBootstrap(one), local)) : []
-}
-
-function bootstrapDocument(document: JsonObject): JsonObject | null {
-  const bootstrap = document['bootstrap']
-  return isObject(bootstrap) && isObject(bootstrap['dcs']) ? bootstrap['dcs'] : null
 }
 
 function belowBootstrap(finding: Finding): Finding {
@@ -108,7 +104,6 @@ function belowBootstrap(finding: Finding): Finding {
  * keys, placeholders and contradicting tags.
  */
 export function localWarnings(local: LocalConfiguration): Problem[] {
-  const tags = local.document['tags']
   return [
     ...local.environment.warnings.map(withoutLocation),
     ...(local.secrets?.findings ?? []).map((finding) => withLocation(finding, local)),
@@ -118,7 +113,7 @@ export function localWarnings(local: LocalConfiguration): Problem[] {
       .map((path) => withLocation(needsQuotesWarning(path), local)),
     ...local.sources.flatMap(repeatedKeys),
     ...likelyMistakes(local.document).map((finding) => withLocation(finding, local)),
-    ...tagConflicts(isObject(tags) ? tags : {}).map(withoutLocation),
+    ...tagConflicts(sectionOf(local.document, 'tags')).map(withoutLocation),
   ]
 }
 

@@ -3,7 +3,7 @@
  * them with their accepted values and defaults, and checks them in the dynamic configuration.
  */
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
-import { parseBool, parseInteger, shortForm, textForm } from '../cluster/text/values.ts'
+import { isTruthy, parseBool, parseInteger, shortForm, textForm } from '../cluster/text/values.ts'
 import { DYNAMIC, defaultOf } from './keys/all.ts'
 import type { Finding } from './sections/section.ts'
 
@@ -20,8 +20,7 @@ interface Enforced {
 }
 
 type Values = Pick<Enforced, 'accepts' | 'expected'>
-/** For the parameters that the agent derives from its own settings (`SOURCE`), no configured value is accepted. */
-const NEVER: Values = { accepts: () => false, expected: 'nothing' }
+const DERIVED: Values = { accepts: () => false, expected: 'nothing' }
 const atLeast = (least: number, unit?: string): Values => ({
   accepts: (value) => (parseInteger(value, unit) ?? Number.NEGATIVE_INFINITY) >= least,
   expected: `a whole number, at least ${least}${unit ?? ''}`,
@@ -34,7 +33,7 @@ const WAL_LEVEL: Values = {
 }
 
 /** The agent derives these server parameters from its own settings. Each is mapped to the setting that it follows from. */
-const SOURCE: Readonly<Record<string, string>> = {
+const DERIVED_FROM: Readonly<Record<string, string>> = {
   listen_addresses: '`postgresql.listen` of the file',
   port: '`postgresql.listen` of the file',
   cluster_name: '`scope` of the file',
@@ -45,15 +44,15 @@ const SOURCE: Readonly<Record<string, string>> = {
  * other.
  */
 export function derivedParameterWarning(parameter: string): string | null {
-  const source = SOURCE[parameter.toLowerCase()]
+  const source = DERIVED_FROM[parameter.toLowerCase()]
   return source === undefined ? null : `has no effect: it follows from ${source}`
 }
 
 /** The order is that of the postmaster's command line. */
 const ENFORCED: ReadonlyMap<string, Enforced> = new Map<string, Enforced>([
-  ['listen_addresses', NEVER],
-  ['port', NEVER],
-  ['cluster_name', NEVER],
+  ['listen_addresses', DERIVED],
+  ['port', DERIVED],
+  ['cluster_name', DERIVED],
   ['wal_level', WAL_LEVEL],
   ['hot_standby', ON],
   ['max_connections', atLeast(25)],
@@ -132,6 +131,5 @@ export function withoutNulls(parameters: JsonObject): JsonObject {
 /** Returns the mapping, an empty mapping for an empty value, or `null` for anything else. */
 export function parametersMapping(value: Json | undefined): JsonObject | null {
   if (isObject(value)) return value
-  const empty = value === undefined || value === null || value === '' || value === 0 || value === false
-  return empty || (Array.isArray(value) && value.length === 0) ? {} : null
+  return isTruthy(value) ? null : {}
 }

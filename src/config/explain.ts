@@ -4,9 +4,9 @@
  */
 
 import { isObject, type Json, type JsonObject, printJson } from '../cluster/text/json.ts'
-import { at } from './document-path.ts'
+import { at, bootstrapDcs, nested } from './document-path.ts'
 import { isEnforced } from './enforced-parameters.ts'
-import { DYNAMIC, KEYS } from './keys/all.ts'
+import { DYNAMIC, isSecretPath, KEYS } from './keys/all.ts'
 import type { Change } from './keys/key.ts'
 import { type LocalConfiguration, locate } from './local.ts'
 import { mergePatch } from './merge.ts'
@@ -31,7 +31,6 @@ export interface ExplainRequest {
   readonly dynamicOrigin: string
 }
 
-const SECRET = /^(password|keyfile_password|key_password|token|sslpassword|auth|auth_data)$/
 /** The agent copies these keys into the section `postgresql` for its own use, so they are not shown. */
 const DERIVED = /^postgresql\.(name|scope|retry_timeout|citus)(\.|$)/
 const NEEDS_SERVER_RESTART = new Set(
@@ -46,26 +45,23 @@ const NEEDS_SERVER_RESTART = new Set(
 /** The effective value of each setting with its origin. Pure. */
 export function explainSettings({ config, local, dynamic, dynamicOrigin }: ExplainRequest): ExplainedSetting[] {
   const { dir, size } = config.journal
-  const defaults = mergePatch(defaultsOf({ ...dynamic, ...config.document }), {
+  // A section of the member's configuration takes the place of the dynamic section of the same name.
+  const configured = { ...dynamic, ...config.document }
+  const defaults = mergePatch(defaultsOf(configured), {
     journal: { dir, size },
     diverged_wal: { dir: config.divergedWal.dir },
   })
-  // These are all settings in force. A section of the member's configuration takes the place of the dynamic section of the same name.
-  const known = mergePatch(defaults, { ...dynamic, ...config.document })
-  return leaves(known, []).flatMap(({ path, value }) => {
+  return leaves(mergePatch(defaults, configured), []).flatMap(({ path, value }) => {
     const key = path.join('.')
     if (DERIVED.test(key) || value === '') return []
-    const isSecret = path.some((part) => SECRET.test(part))
     const origin = originOf(path, value, { local, dynamic, dynamicOrigin })
-    return [{ key, value: isSecret ? '***' : printJson(value), origin, restart: restartFor(path) }]
+    return [{ key, value: isSecretPath(path) ? '***' : printJson(value), origin, restart: restartFor(path) }]
   })
 }
 
 /** Lists the keys of `bootstrap.dcs` that differ from the DCS. They have an effect only when a cluster is created. */
 export function bootstrapDifferences(local: JsonObject, stored: JsonObject): string[] {
-  const bootstrap = isObject(local['bootstrap']) ? local['bootstrap']['dcs'] : undefined
-  if (!isObject(bootstrap)) return []
-  return leaves(bootstrap, []).flatMap(({ path, value }) => {
+  return leaves(bootstrapDcs(local) ?? {}, []).flatMap(({ path, value }) => {
     const storedValue = at(stored, path)
     if (storedValue !== undefined && printJson(storedValue) === printJson(value)) return []
     const shown = storedValue === undefined ? 'nothing' : printJson(storedValue)
@@ -90,8 +86,8 @@ function originOf(
   value: Json,
   { local, dynamic, dynamicOrigin }: Pick<ExplainRequest, 'local' | 'dynamic' | 'dynamicOrigin'>,
 ): string {
-  const isLocal =
-    at(local.document, path) !== undefined && printJson(at(local.document, path) ?? null) === printJson(value)
+  const localValue = at(local.document, path)
+  const isLocal = localValue !== undefined && printJson(localValue) === printJson(value)
   // A parameter that must be the same on all members, such as `max_connections`, is ignored in a member's file.
   const onlyDynamic = path[0] === 'postgresql' && path[1] === 'parameters' && isEnforced(path[2] ?? '')
   if (isLocal && !onlyDynamic) {
@@ -101,7 +97,7 @@ function originOf(
   return at(dynamic, path) === undefined ? 'default' : dynamicOrigin
 }
 
-/** Sections that are in force whether they are written or not. `defaultsOf` makes an exception of `bootstrap`. */
+/** Sections that are in force whether they are written or not. */
 const ALWAYS_IN_FORCE = [
   'log',
   'restapi',
@@ -112,28 +108,21 @@ const ALWAYS_IN_FORCE = [
   'journal',
   'diverged_wal',
   'tags',
-  'bootstrap',
 ]
 
 /** Returns the defaults from the settings table (`KEYS`) that apply to this document. The agent has already merged its other defaults into it. */
 function defaultsOf(document: JsonObject): JsonObject {
   return KEYS.reduce<JsonObject>((known, { path, default: value }) => {
-    // The table has the dynamic settings under the prefix `DYNAMIC`, `bootstrap.dcs`, which is removed here.
     const [first = '', ...names] = path.replace(`${DYNAMIC}.`, '').split('.')
     const isDynamic = path.startsWith(`${DYNAMIC}.`)
     const isSectionInForce =
-      names.length === 0 || first in document || (ALWAYS_IN_FORCE.includes(first) && first !== 'bootstrap')
+      names.length === 0 || first in document || ALWAYS_IN_FORCE.includes(first)
     // A path with `<name>` is only a pattern. The defaults of cluster-wide server parameters depend on the server's version, and are already in the
     // document. Those of `standby_cluster` are not shown.
     const isLeftOut = path.includes('<') || names[0] === 'parameters' || (isDynamic && first === 'standby_cluster')
     if (value === undefined || isLeftOut || !isSectionInForce) return known
     return mergePatch(known, nested([first, ...names], value))
   }, {})
-}
-
-function nested(path: readonly string[], value: Json): JsonObject {
-  const [key = '', ...rest] = path
-  return { [key]: rest.length === 0 ? value : nested(rest, value) }
 }
 
 const CHANGES: ReadonlyMap<string, Change> = new Map(KEYS.map(({ path, change }) => [path, change]))

@@ -4,8 +4,9 @@
  */
 
 import { DEFAULT_LOCKS, MAX_LOCKS, needsMoreLocks } from '../cluster/settings/lock-table.ts'
-import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject, sectionOf } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
+import { sectionAt } from './document-path.ts'
 import { checkedDynamicParameters, DEFAULT_PARAMETERS, isEnforced } from './enforced-parameters.ts'
 import { mergePatch } from './merge.ts'
 import { EARLY_LOG } from './sections/section-log.ts'
@@ -58,29 +59,29 @@ export function baseConfiguration(host: Host, environment: JsonObject): JsonObje
     postgresql: { use_slots: true, parameters: DEFAULT_PARAMETERS },
   }
   // The defaults replace any `bootstrap.dcs` that the environment has.
-  return mergePatch({ ...merged, bootstrap: { ...objectAt(merged, 'bootstrap'), dcs: null } }, { bootstrap: { dcs } })
+  return mergePatch({ ...merged, bootstrap: { ...sectionOf(merged, 'bootstrap'), dcs: null } }, { bootstrap: { dcs } })
 }
 
 const PASSWORD_METHOD = 'scram-sha-256'
 
 /** Returns the sample for a new cluster: `base` with rewind and pg_hba rules. `serverVersion` is a `server_version_num`, such as 150018. */
 export function sampleConfiguration(base: JsonObject, serverVersion: number): JsonObject {
-  const kept = serverVersion < 130000 ? { wal_keep_segments: 8 } : { wal_keep_size: '128MB' }
+  const walKeep = serverVersion < 130000 ? { wal_keep_segments: 8 } : { wal_keep_size: '128MB' }
   // PostgreSQL 19 and later need twice the `max_locks_per_transaction` for the same number of locks.
   const locks = needsMoreLocks(null, Math.floor(serverVersion / 10_000)) ? { [MAX_LOCKS]: 2 * DEFAULT_LOCKS } : {}
   const authentication = {
     rewind: { username: 'rewind_user', password: FIXME },
-    ...objectAt(objectAt(base, 'postgresql'), 'authentication'),
+    ...sectionAt(base, ['postgresql', 'authentication']),
   }
   const clients = [
     'all all',
-    `replication ${textForm(objectAt(authentication, 'replication')['username'] ?? 'replicator')}`,
+    `replication ${textForm(sectionOf(authentication, 'replication')['username'] ?? 'replicator')}`,
   ]
   const rules = clients.map((client) => `host ${client} all ${PASSWORD_METHOD}`)
   return mergePatch(base, {
     postgresql: { parameters: { password_encryption: PASSWORD_METHOD }, authentication, pg_hba: rules },
     bootstrap: {
-      dcs: { postgresql: { use_pg_rewind: true, parameters: { ...kept, ...locks, wal_level: 'replica' } } },
+      dcs: { postgresql: { use_pg_rewind: true, parameters: { ...walKeep, ...locks, wal_level: 'replica' } } },
     },
   })
 }
@@ -126,7 +127,7 @@ export function runningConfiguration(base: JsonObject, server: RunningServer, en
   // A standalone server may have a value that is too low for a cluster, such as no kept WAL. The default replaces such a value.
   const tooLow = new Set(checkedDynamicParameters(shared).findings.map(({ path }) => path.at(-1)))
   const usable = Object.fromEntries(Object.entries(shared).filter(([name]) => !tooLow.has(name)))
-  const hostAddress = textForm(objectAt(base, 'postgresql')['connect_address'] ?? '').replace(/:\d+$/, '')
+  const hostAddress = textForm(sectionOf(base, 'postgresql')['connect_address'] ?? '').replace(/:\d+$/, '')
   const address = outwardAddress(valueOf('listen_addresses')) ?? hostAddress
   const merged = mergePatch(base, {
     ...(valueOf('cluster_name') === '' ? {} : { scope: valueOf('cluster_name').replaceAll('/', '-') }),
@@ -143,12 +144,12 @@ export function runningConfiguration(base: JsonObject, server: RunningServer, en
     },
     bootstrap: { dcs: { postgresql: { parameters: usable } } },
   })
-  const replication = objectAt(objectAt(objectAt(environment, 'postgresql'), 'authentication'), 'replication')
+  const replication = sectionAt(environment, ['postgresql', 'authentication', 'replication'])
   const authentication = {
     superuser: server.superuser,
     replication: { username: FIXME, password: FIXME, ...replication },
   }
-  return { ...merged, postgresql: { ...objectAt(merged, 'postgresql'), authentication } }
+  return { ...merged, postgresql: { ...sectionOf(merged, 'postgresql'), authentication } }
 }
 
 /** Returns the first non-loopback address at which the server listens. Returns `null` if it listens at all addresses, or only on loopback. */
@@ -195,9 +196,4 @@ function printBootstrap(value: Json): string {
   const parts = ordered.map(([key, one]) => indented(printYaml({ [key]: one }), 4)).join('')
   const others = Object.keys(rest).length > 0 ? indented(printYaml(rest), 2) : ''
   return `${BOOTSTRAP_COMMENT}bootstrap:\n${DCS_COMMENT}  dcs:\n${parts}${others}`
-}
-
-function objectAt(document: JsonObject, key: string): JsonObject {
-  const value = document[key]
-  return isObject(value) ? value : {}
 }

@@ -1,5 +1,6 @@
-import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject, sectionOf } from '../cluster/text/json.ts'
 import { isTruthy, parseBool } from '../cluster/text/values.ts'
+import { onlyKeys, withoutKeys } from './document-path.ts'
 import type { DynamicConfiguration } from './dynamic.ts'
 import { STANDBY_CLUSTER_KEYS } from './dynamic-keys.ts'
 import {
@@ -37,7 +38,7 @@ export function mergedDocument(local: JsonObject, dynamic: DynamicConfiguration,
     return [[key, isTruthy(value) ? value : {}]]
   })
   const merged: JsonObject = { ...base, ...Object.fromEntries(overlay) }
-  const section = isObject(local['postgresql']) ? local['postgresql'] : {}
+  const section = sectionOf(local, 'postgresql')
   // With `postgresql.size_memory`, the defaults of the memory parameters are derived from `memoryBytes`, the memory of this host.
   const sizesMemory =
     parseBool(section['size_memory'] ?? dynamic.postgresql['size_memory']) && memoryBytes !== undefined
@@ -60,13 +61,12 @@ function postgresqlSection(
   // Parameters that must be the same on all members (`isEnforced`) cannot be set in the local file.
   const overridable = Object.fromEntries(localParameters.filter(([name]) => !isEnforced(name)))
   const parameters = overlayParameters(overlayParameters(defaults, dynamicParameters), overridable)
-  const { use_slots: _, ...rest } = local
   const authentication = local['authentication']
   const copied = ['name', 'scope', 'retry_timeout', 'citus'].filter((key) => key in document)
   return {
     use_slots: true,
     ...dynamic,
-    ...rest,
+    ...withoutKeys(local, ['use_slots']),
     parameters: withoutNulls(parameters),
     ...(isObject(authentication) ? { authentication: knownUserKeys(authentication) } : {}),
     ...Object.fromEntries(copied.map((key) => [key, document[key] ?? null])),
@@ -77,7 +77,7 @@ function knownUserKeys(authentication: JsonObject): JsonObject {
   return Object.fromEntries(
     Object.entries(authentication).map(([user, keys]) => [
       user,
-      isObject(keys) ? Object.fromEntries(Object.entries(keys).filter(([key]) => USER_KEYS.includes(key))) : keys,
+      isObject(keys) ? onlyKeys(keys, USER_KEYS) : keys,
     ]),
   )
 }

@@ -1,5 +1,6 @@
-import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
+import { at } from './document-path.ts'
 import { FIXME } from './generated.ts'
 
 /** The placeholders that the examples and `--generate-config` write. */
@@ -28,8 +29,7 @@ export function isPublishedPassword(password: string): boolean {
 /** The keys of a member's configuration that hold a published password. */
 export function publishedPasswordKeys(document: JsonObject): readonly string[] {
   return OWN_PASSWORDS.filter((key) => {
-    const value = key.split('.').reduce<Json | undefined>((at, name) => (isObject(at) ? at[name] : undefined), document)
-    const text = textForm(value ?? '')
+    const text = textForm(at(document, key.split('.')) ?? '')
     return isPublishedPassword(key === 'restapi.auth' ? text.replace(/^[^:]*:/, '') : text)
   })
 }

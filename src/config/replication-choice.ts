@@ -7,11 +7,12 @@ import { SETTINGS } from '../cluster/settings/setting-table.ts'
 import { synchronousDefault } from '../cluster/settings/settings.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
-import { at } from './document-path.ts'
+import { at, onlyKeys, withoutKeys } from './document-path.ts'
 import { mergePatch } from './merge.ts'
 import type { Config } from './types.ts'
 
 const MODE = 'synchronous_mode'
+/** Records where the mode has come from: the user (`chosen`), or the default in one of its stages. */
 const ORIGIN = 'synchronous_default'
 /** These have no effect without a mode, so a document that names none may hold any old value. */
 const DETAILS = ['synchronous_mode_strict', 'synchronous_node_count']
@@ -50,24 +51,24 @@ export function awaitsConversion(local: JsonObject, dynamic: JsonObject): boolea
 
 /**
  * Adds the default to the dynamic configuration of a new cluster, unless its file chooses otherwise.
- * @param present the members that have published their tags. Without them, `bootstrap.members` is only counted
+ * @param publishedMembers without them and their tags, `bootstrap.members` is only counted
  */
 export function foundingConfig(
   { local, bootstrap }: Pick<Config, 'local' | 'bootstrap'>,
   dynamic: JsonObject,
-  present?: readonly DeclaredMember[],
+  publishedMembers?: readonly DeclaredMember[],
 ): JsonObject {
   const written = bootstrap?.dcs ?? {}
   // The second cluster of a major upgrade has the settings of an existing one, and gets the default as that would.
   if (!awaitsConversion(local, written) || 'upgrade' in written) return dynamic
-  const listed = (bootstrap?.members ?? []).map(() => ({}))
-  const members = listed.length > 0 && present ? present : listed
-  return { ...dynamic, ...defaultReplication(members), ...only(written, DETAILS) }
+  const untaggedMembers = (bootstrap?.members ?? []).map(() => ({}))
+  const members = untaggedMembers.length > 0 && publishedMembers ? publishedMembers : untaggedMembers
+  return { ...dynamic, ...defaultReplication(members), ...onlyKeys(written, DETAILS) }
 }
 
 /** The document of an existing cluster with the default. The details go, because they could make commits wait for an absent standby. */
 export function converted(document: JsonObject): JsonObject {
-  return { ...withoutDetails(document), ...defaultReplication([]), [ORIGIN]: 'converted' }
+  return { ...withoutKeys(document, DETAILS), ...defaultReplication([]), [ORIGIN]: 'converted' }
 }
 
 /**
@@ -91,16 +92,16 @@ export function withAdoptedMode(document: JsonObject): JsonObject | null {
 
 /** The values that `converted` removes. */
 export function unusedDetails(document: JsonObject): JsonObject {
-  return only(document, DETAILS)
+  return onlyKeys(document, DETAILS)
 }
 
 /** Completes a document that replaces `stored`. One that says nothing about the mode turns no synchronous replication off. */
 export function choiceAfterReplacement(stored: JsonObject, proposed: JsonObject): JsonObject {
   if (!namesNoMode(proposed)) return choiceAfterPatch(stored, proposed, proposed)
   if (hasOwnStandbyNames(proposed)) return proposed
-  if (SETTINGS.synchronous_mode.read(stored[MODE]) === 'off') return { ...proposed, ...only(stored, [ORIGIN]) }
+  if (SETTINGS.synchronous_mode.read(stored[MODE]) === 'off') return { ...proposed, ...onlyKeys(stored, [ORIGIN]) }
   const isDefault = ORIGIN in stored && stored[ORIGIN] !== 'chosen'
-  return isDefault ? { ...withoutDetails(proposed), ...only(stored, [MODE, ORIGIN, ...DETAILS]) } : converted(proposed)
+  return isDefault ? { ...withoutKeys(proposed, DETAILS), ...onlyKeys(stored, [MODE, ORIGIN, ...DETAILS]) } : converted(proposed)
 }
 
 /** Records in `result` that the patch has named or removed the mode, so that the default does not apply again. A saved copy chooses nothing. */
@@ -109,14 +110,6 @@ export function choiceAfterPatch(stored: JsonObject, patch: JsonObject, result: 
     patch[MODE] === null ? patch[ORIGIN] !== 'requested' : MODE in patch && ORIGIN in stored && !(ORIGIN in patch)
   if (isChoice) return { ...result, [ORIGIN]: 'chosen' }
   // The agents would overwrite the user's new list of standbys.
-  const givesWay = synchronousDefault(result) !== null && hasOwnStandbyNames(result) && !hasOwnStandbyNames(stored)
-  return givesWay ? { ...result, [MODE]: false, [ORIGIN]: 'chosen' } : result
-}
-
-function only(document: JsonObject, keys: readonly string[]): JsonObject {
-  return Object.fromEntries(Object.entries(document).filter(([key]) => keys.includes(key)))
-}
-
-function withoutDetails(document: JsonObject): JsonObject {
-  return Object.fromEntries(Object.entries(document).filter(([key]) => !DETAILS.includes(key)))
+  const hasNewStandbyNames = synchronousDefault(result) !== null && hasOwnStandbyNames(result) && !hasOwnStandbyNames(stored)
+  return hasNewStandbyNames ? { ...result, [MODE]: false, [ORIGIN]: 'chosen' } : result
 }

@@ -3,9 +3,9 @@
 import { constants } from 'node:fs'
 import { open, stat } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
-import type { Json, JsonObject } from '../cluster/text/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { readAtMost } from '../files/read.ts'
-import { at, textAt } from './document-path.ts'
+import { at, nested, textAt } from './document-path.ts'
 import { whyUnreadable } from './files.ts'
 import { SECRET_PATHS } from './keys/all.ts'
 import { mergePatch } from './merge.ts'
@@ -43,7 +43,7 @@ export async function readSecrets(
     const path = [...secret.slice(0, -1), `${key}_file`]
     const file = at(written, path)
     if (file === undefined) continue
-    document = withValue(document, path, null)
+    document = mergePatch(document, nested(path, null))
     // Setting both `password` and `password_file` is only a warning, because an environment variable has to be able to override the file, and the
     // entrypoints of containers set the one from the other.
     if ((at(written, secret) ?? '') !== '') {
@@ -64,7 +64,7 @@ export async function readSecrets(
       continue
     }
     try {
-      document = withValue(document, secret, secretIn(await readBefore(deadline, file, read)))
+      document = mergePatch(document, nested(secret, secretIn(await readBefore(deadline, file, read))))
       files.set(secret.join('.'), file)
     } catch (error) {
       const reason = error instanceof UnusableSecretError ? error.message : whyUnreadable(error)
@@ -127,9 +127,4 @@ function secretIn(bytes: Buffer): string {
     throw new UnusableSecretError('has more than one line: expected only the secret')
   if (/(?!\t)\p{Cc}/u.test(secret)) throw new UnusableSecretError('has a control character: expected text in UTF-8')
   return secret
-}
-
-/** `null` removes the key. */
-function withValue(document: JsonObject, [first = '', ...rest]: readonly string[], value: Json): JsonObject {
-  return mergePatch(document, { [first]: rest.reduceRight<Json>((inner, key) => ({ [key]: inner }), value) })
 }

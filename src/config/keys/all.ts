@@ -52,3 +52,10 @@ export function keysBelow(section: string): ReadonlySet<string> {
   )
   return new Set(names.filter((name) => !name.startsWith('<')))
 }
+
+const SECRET_NAME = /^(password|keyfile_password|key_password|token|sslpassword|auth|auth_data)$/
+
+/** Whether the value at this path must not be shown. That holds in any section, known or not. */
+export function isSecretPath(path: readonly string[]): boolean {
+  return path.some((name) => SECRET_NAME.test(name))
+}

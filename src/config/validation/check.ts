@@ -20,8 +20,8 @@ export interface Context {
 /** One thing that is wrong, at a path below the value that was checked. */
 export interface Issue extends Pick<KeyProblem, 'message'> {
   readonly path: readonly string[]
-  /** The value as the message shows it. It is empty for a missing key. */
-  readonly shown: string
+  /** It is empty for a missing key. */
+  readonly valueText: string
   /** `type`: the value has the wrong type. `value`: its type is right, but it is not acceptable. */
   readonly kind: 'type' | 'value'
 }
@@ -43,7 +43,7 @@ export function schemaOf(check: Check): JsonObject {
 }
 
 export function issue(value: Json, message: string, kind: Issue['kind'] = 'value'): Issue {
-  return { path: [], shown: textForm(value), message, kind }
+  return { path: [], valueText: textForm(value), message, kind }
 }
 
 /** The value has the right type but is not acceptable. */
@@ -53,7 +53,7 @@ export function wrong(value: Json, text = 'Wrong value'): Issue[] {
 
 export const missing = (path: readonly string[]): Issue => ({
   path,
-  shown: '',
+  valueText: '',
   message: 'is not defined.',
   kind: 'value',
 })
@@ -100,12 +100,12 @@ export function oneOf(words: readonly string[], { anyCase = false } = {}): Check
   }, schema)
 }
 
-/** Accepts a text for which `accepts` returns no complaint. */
-export function text(accepts: (value: string) => string | null): Check {
+/** Accepts a text about which `complain` returns `null`. */
+export function text(complain: (value: string, context: Context) => string | null | Promise<string | null>): Check {
   return withSchema(
-    (value) => {
+    async (value, context) => {
       if (typeof value !== 'string') return [issue(value, 'is not a string', 'type')]
-      const complaint = accepts(value)
+      const complaint = await complain(value, context)
       return complaint === null ? [] : wrong(value, complaint)
     },
     { type: 'string' },

@@ -2,6 +2,7 @@ import { MAPPING } from '../../cluster/settings/setting.ts'
 import { invalidSettings, invalidSettingText, LAST_GOOD } from '../../cluster/settings/setting-table.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { parseReal } from '../../cluster/text/values.ts'
+import { withoutKeys } from '../document-path.ts'
 import { LOCAL_ONLY } from '../dynamic-keys.ts'
 import { type Finding, Section } from '../sections/section.ts'
 import { postgresqlConfig } from '../sections/section-postgresql.ts'
@@ -29,7 +30,6 @@ export function dynamicFindings(document: JsonObject): Finding[] {
 function sectionFindings(section: Json | undefined): Finding[] {
   if (!isObject(section)) return []
   const findings: Finding[] = []
-  const shared = Object.entries(section).filter(([key]) => !LOCAL_ONLY.includes(key))
-  postgresqlConfig(new Section(Object.fromEntries(shared), ['postgresql'], findings), { cwd: '/', home: '/' })
+  postgresqlConfig(new Section(withoutKeys(section, LOCAL_ONLY), ['postgresql'], findings), { cwd: '/', home: '/' })
   return findings.filter(({ severity, path }) => severity !== 'fatal' && path.join('.') !== 'postgresql.parameters')
 }

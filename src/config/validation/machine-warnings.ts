@@ -7,6 +7,7 @@ import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import { at, textAt } from '../document-path.ts'
 import { asWritten, type LocalConfiguration, locate } from '../local.ts'
 import type { Problem } from '../types.ts'
+import { configuredBinDir, programName, programVersion } from './server-files.ts'
 import type { HostProbes } from './world.ts'
 
 /**
@@ -19,19 +20,17 @@ export async function machineWarnings(local: LocalConfiguration, world: HostProb
   const add = (path: readonly string[], message: string): void => {
     warnings.push({ severity: 'warning', key: path.join('.'), message, ...locate(local, path) })
   }
-  const directory = textAt(document, ['postgresql', 'bin_dir'])
-  const program = textAt(document, ['postgresql', 'bin_name', 'pg_rewind']) || 'pg_rewind'
+  const directory = configuredBinDir(document)
+  const lacks = async (program: string): Promise<boolean> =>
+    (await world.findExecutable(programName(document, program), directory)) === null
   const rewind = USE_REWIND_PATHS.find((path) => isTruthy(at(document, path)))
-  if (rewind && (await world.findExecutable(program, directory)) === null)
-    add(rewind, `there is no ${program} in ${directory || 'PATH'}: a former primary could not be rewound`)
-  const has = (name: string): Promise<string | null> =>
-    world.findExecutable(textAt(document, ['postgresql', 'bin_name', name]) || name, directory)
-  // Without `postgres` the whole installation is missing, which the check of `bin_dir` reports.
-  const postgres = await has('postgres')
-  const major = Number(/\d+/.exec((postgres && (await world.versionOf(postgres))) ?? '')?.[0] ?? 0)
+  if (rewind && (await lacks('pg_rewind')))
+    add(rewind, `there is no ${programName(document, 'pg_rewind')} in ${directory || 'PATH'}: a former primary could not be rewound`)
+  const major = Number(await programVersion({ world, document }))
   const needed: readonly CheckingProgram[] = major >= AMCHECK_SINCE ? ['pg_waldump', 'pg_amcheck'] : ['pg_waldump']
-  for (const name of postgres === null ? [] : needed)
-    if ((await has(name)) === null)
+  // Without `postgres` the whole installation is missing, which the check of `bin_dir` reports.
+  for (const name of (await lacks('postgres')) ? [] : needed)
+    if (await lacks(name))
       add(['postgresql', 'bin_dir'], problemText('program_missing', { programs: [name], binDir: directory }))
   const dataDir = textAt(document, ['postgresql', 'data_dir'])
   const existingDirectory = dataDir === '' ? null : await nearestExistingDirectory(dataDir, world)

@@ -1,11 +1,12 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { sectionAt } from '../document-path.ts'
 import { LOCAL_ONLY, STANDBY_CLUSTER_KEYS } from '../dynamic-keys.ts'
 import { DYNAMIC, KEYS, keysBelow } from '../keys/all.ts'
 import type { Finding } from '../sections/section.ts'
 import { unknownKey } from './similar-name.ts'
 
 /** The keys that mean something in one section of the dynamic configuration. */
-interface Place {
+interface SectionKeys {
   readonly path: readonly string[]
   readonly known: ReadonlySet<string>
   /** Known keys that take effect only in the local file of each member. */
@@ -15,12 +16,12 @@ interface Place {
 }
 
 const TOP = keysBelow(DYNAMIC)
-const SHARED = [...keysBelow('postgresql'), ...keysBelow(`${DYNAMIC}.postgresql`)]
-const PLACES: readonly Place[] = [
+const POSTGRESQL = [...keysBelow('postgresql'), ...keysBelow(`${DYNAMIC}.postgresql`)]
+const SECTIONS: readonly SectionKeys[] = [
   { path: [], known: TOP, localOnly: new Set([...keysBelow('')].filter((key) => !TOP.has(key))) },
   {
     path: ['postgresql'],
-    known: new Set(SHARED.filter((key) => !LOCAL_ONLY.includes(key))),
+    known: new Set(POSTGRESQL.filter((key) => !LOCAL_ONLY.includes(key))),
     localOnly: new Set(LOCAL_ONLY),
     hasMethods: true,
   },
@@ -35,10 +36,8 @@ const PLACES: readonly Place[] = [
 
 /** Finds the keys of a dynamic document that have no effect in their place, and says where they would have one. */
 export function misplacedKeys(document: JsonObject): Finding[] {
-  return PLACES.flatMap(({ path, known, localOnly, hasMethods }) => {
-    const section = path.reduce<Json | undefined>((at, key) => (isObject(at) ? at[key] : undefined), document)
-    if (!isObject(section)) return []
-    const unknownEntries = Object.entries(section).filter(([key]) => !known.has(key))
+  return SECTIONS.flatMap(({ path, known, localOnly, hasMethods }) => {
+    const unknownEntries = Object.entries(sectionAt(document, path)).filter(([key]) => !known.has(key))
     return unknownEntries.flatMap(([key, value]): Finding[] => {
       if (localOnly.has(key)) return [{ severity: 'warning', path: [...path, key], message: ONLY_LOCAL }]
       if (hasMethods && isObject(value)) return []

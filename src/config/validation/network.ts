@@ -1,11 +1,8 @@
-/*
- * The checks of network addresses for `--validate-config`. A `Check` returns the issues of one value, and `withSchema` attaches the JSON Schema of the
- * values that it accepts. `world` makes the real connection attempts.
- */
+/* The checks of network addresses for `--validate-config`. Some of them try to connect. */
 import { isIPv4, isIPv6 } from 'node:net'
 import { isOneHost, ONE_HOST, splitHostPort } from '../../cluster/text/host-port.ts'
 import type { Json } from '../../cluster/text/json.ts'
-import { type Check, type Context, type Issue, issue, text, withSchema, wrong } from './check.ts'
+import { type Check, type Context, type Issue, issue, text, withSchema } from './check.ts'
 
 interface Address {
   readonly hosts: readonly string[]
@@ -19,47 +16,42 @@ function addressOf(value: string, defaultPort: number | null): Address | null {
   return { hosts: host.split(',').map((one) => one.trim()), port: Number(port) }
 }
 
-const TEXT = { type: 'string' }
-const TEXT_OR_LIST = { type: ['array', 'string'], items: TEXT }
-const NOT_A_STRING = (value: Json): Issue[] => [issue(value, 'is not a string', 'type')]
+const TEXT_OR_LIST = { type: ['array', 'string'], items: { type: 'string' } }
 const WRONG = 'contains a wrong value'
 export const UNREACHABLE_FROM_ELSEWHERE = ['127.0.0.1', '0.0.0.0', '*', '::1', 'localhost']
 
 /** Checks an address that is published to other members, and so must be reachable from other hosts. */
-export const address: Check = withSchema((value: Json) => {
-  if (typeof value !== 'string') return NOT_A_STRING(value)
+export const address = text((value) => {
   // The port may be left out. The default of 1 only lets such an address pass, and is not used.
   const parsed = addressOf(value, 1)
-  if (!parsed) return wrong(value, WRONG)
-  if (!isOneHost(value)) return wrong(value, ONE_HOST)
-  if (!parsed.hosts.some((host) => UNREACHABLE_FROM_ELSEWHERE.includes(host))) return []
-  return wrong(value, `must not contain ${UNREACHABLE_FROM_ELSEWHERE.map((host) => `"${host}"`).join(', ')}`)
-}, TEXT)
+  if (!parsed) return WRONG
+  if (!isOneHost(value)) return ONE_HOST
+  if (!parsed.hosts.some((host) => UNREACHABLE_FROM_ELSEWHERE.includes(host))) return null
+  return `must not contain ${UNREACHABLE_FROM_ELSEWHERE.map((host) => `"${host}"`).join(', ')}`
+})
 
 /** Checks that a server listens at the address. */
 export function reachable(defaultPort: number): Check {
-  return withSchema(async (value: Json, { world }: Context) => {
-    if (typeof value !== 'string') return NOT_A_STRING(value)
+  return text(async (value, { world }) => {
     const parsed = addressOf(value.replace(/^https?:\/\//, ''), defaultPort)
-    if (!parsed) return wrong(value, WRONG)
+    if (!parsed) return WRONG
     for (const host of parsed.hosts) {
       const outcome = await world.connect(host, parsed.port)
-      if (outcome.kind === 'unresolved') return wrong(value, outcome.message)
-      if (outcome.kind === 'refused') return wrong(value, `${value} is not reachable`)
+      if (outcome.kind === 'unresolved') return outcome.message
+      if (outcome.kind === 'refused') return `${value} is not reachable`
     }
-    return []
-  }, TEXT)
+    return null
+  })
 }
 
 /** Checks the address of a Raft partner. The partner need not answer, because no member runs yet while a new cluster is being set up. */
-export const partner: Check = withSchema(async (value: Json, { world }: Context) => {
-  if (typeof value !== 'string') return NOT_A_STRING(value)
+export const partner = text(async (value, { world }) => {
   const parsed = addressOf(value, null)
-  if (!parsed || !isOneHost(value)) return wrong(value, WRONG)
+  if (!parsed || !isOneHost(value)) return WRONG
   const [host = ''] = parsed.hosts
   const outcome = await world.connect(host, parsed.port)
-  return outcome.kind === 'unresolved' ? wrong(value, outcome.message) : []
-}, TEXT)
+  return outcome.kind === 'unresolved' ? outcome.message : null
+})
 
 /** Checks a comma-separated text or a list of addresses, each of which must be reachable. */
 export function reachableHosts(defaultPort: number): Check {
@@ -89,29 +81,24 @@ export function listen({
   readonly defaultPort?: number | null
   readonly severalHosts?: boolean
 }): Check {
-  return withSchema(async (value: Json, context: Context) => {
-    if (typeof value !== 'string') return NOT_A_STRING(value)
+  return text((value, context) => {
     const parsed = addressOf(value, defaultPort)
-    if (!parsed || (!severalHosts && parsed.hosts.length > 1)) return wrong(value, WRONG)
-    if (parsed.hosts.length > 1 && parsed.hosts.includes('*')) return wrong(value, "expecting '*' alone")
-    return portInUse(value, parsed, context)
-  }, TEXT)
+    if (!parsed || (!severalHosts && parsed.hosts.length > 1)) return WRONG
+    if (parsed.hosts.length > 1 && parsed.hosts.includes('*')) return "expecting '*' alone"
+    return whyCannotListen(parsed, context)
+  })
 }
 
 /** Reports a port that accepts connections. Those in `ownPorts` are exempt. */
-async function portInUse(
-  value: string,
-  { hosts, port }: Address,
-  { world, ignoreListenPort, ownPorts }: Context,
-): Promise<readonly Issue[]> {
-  if (ignoreListenPort || ownPorts.has(port)) return []
+async function whyCannotListen({ hosts, port }: Address, { world, ignoreListenPort, ownPorts }: Context): Promise<string | null> {
+  if (ignoreListenPort || ownPorts.has(port)) return null
   const everywhere = hosts.includes('*') || hosts.includes('')
   for (const host of everywhere ? world.localAddresses() : hosts) {
     const outcome = await world.connect(host, port)
-    if (outcome.kind === 'unresolved') return wrong(value, outcome.message)
-    if (outcome.kind === 'connected') return wrong(value, `Port ${port} is already in use.`)
+    if (outcome.kind === 'unresolved') return outcome.message
+    if (outcome.kind === 'connected') return `Port ${port} is already in use.`
   }
-  return []
+  return null
 }
 
 export const podIp = text((value) => {

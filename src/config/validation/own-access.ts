@@ -1,7 +1,8 @@
 import { BlockList, isIP, isIPv4 } from 'node:net'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy } from '../../cluster/text/values.ts'
+import { at } from '../document-path.ts'
 
 /** A login of the agent at its own server. */
 interface Login {
@@ -38,10 +39,9 @@ export function lockedOut(rules: readonly Json[], postgresql: JsonObject): strin
 
 /** Returns `null` if the login depends on facts that only the running agent knows. */
 function ownLogin(postgresql: JsonObject): Login | null {
-  const { listen, database, authentication, parameters, use_unix_socket: useSocket } = postgresql
-  if (typeof listen !== 'string' || (isObject(parameters) && parameters['hba_file'] !== undefined)) return null
-  const superuser = isObject(authentication) ? authentication['superuser'] : undefined
-  const user = isObject(superuser) ? superuser['username'] : undefined
+  const { listen, database, use_unix_socket: useSocket } = postgresql
+  if (typeof listen !== 'string' || at(postgresql, ['parameters', 'hba_file']) !== undefined) return null
+  const user = at(postgresql, ['authentication', 'superuser', 'username'])
   const login = {
     database: typeof database === 'string' ? database : 'postgres',
     user: typeof user === 'string' ? user : null,

@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { textAt } from '../document-path.ts'
 import type { HostProbes } from './world.ts'
 
 /** The line of postmaster.pid that has the port. */
@@ -11,29 +12,23 @@ const PORT_LINE = 3
  * reload, or beside a running PostgreSQL that is to be adopted.
  */
 export async function ownPorts(document: JsonObject, world: HostProbes): Promise<ReadonlySet<number>> {
-  const dataDir = textAt(document, 'postgresql', 'data_dir')
+  const dataDir = textAt(document, ['postgresql', 'data_dir'])
   const postmaster = dataDir === '' ? null : await world.read(join(dataDir, 'postmaster.pid'))
   const ports = [postmaster?.split('\n')[PORT_LINE]?.trim()]
   if (await isOwnAgentRunning(document, world)) {
-    const raft = textAt(document, 'raft', 'bind_addr') || textAt(document, 'raft', 'self_addr')
-    for (const address of [textAt(document, 'restapi', 'listen'), raft])
+    const raft = textAt(document, ['raft', 'bind_addr']) || textAt(document, ['raft', 'self_addr'])
+    for (const address of [textAt(document, ['restapi', 'listen']), raft])
       ports.push(splitHostPort(address, null).port ?? '')
   }
   return new Set(ports.filter((port) => port !== undefined && port !== '').map(Number))
 }
 
 async function isOwnAgentRunning(document: JsonObject, world: HostProbes): Promise<boolean> {
-  const address = textAt(document, 'restapi', 'connect_address')
-  const scheme = textAt(document, 'restapi', 'certfile') === '' ? 'http' : 'https'
+  const address = textAt(document, ['restapi', 'connect_address'])
+  const scheme = textAt(document, ['restapi', 'certfile']) === '' ? 'http' : 'https'
   const url = `${scheme}://${address}/patroni`
   const text = address !== '' && URL.canParse(url) ? await world.agentStatus(url) : null
   const status = text === null ? null : parseJson(text)
   const agent = isObject(status) ? status['patroni'] : null
   return isObject(agent) && agent['name'] === document['name'] && agent['scope'] === document['scope']
-}
-
-function textAt(document: JsonObject, section: string, key: string): string {
-  const inner: Json | undefined = document[section]
-  const value = isObject(inner) ? inner[key] : ''
-  return typeof value === 'string' ? value : ''
 }

@@ -75,7 +75,7 @@ const exclusiveTags: Check = (value) =>
   ].flatMap((pair): Issue[] => {
     if (!isObject(value) || !pair.every((tag) => tag in value)) return []
     const message = `Multiple of (${pair.map((tag) => `'${tag}'`).join(', ')}) provided`
-    return [{ path: [], shown: '', message, kind: 'value' }]
+    return [{ path: [], valueText: '', message, kind: 'value' }]
   })
 
 /** Everything that is wrong with a local configuration. It needs one of the DCS sections (`STORE_KINDS`), and of a witness only those are checked. */

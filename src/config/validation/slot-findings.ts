@@ -1,5 +1,5 @@
 import { SLOT_NAME } from '../../cluster/keys/logical-slots.ts'
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 import { isTruthy, parseBool, shortForm, textForm } from '../../cluster/text/values.ts'
 import { parseLsn } from '../../cluster/wal/lsn.ts'
 import type { Finding } from '../sections/section.ts'
@@ -8,13 +8,11 @@ const SLOT_SECTION_NAMES = ['slots', 'permanent_slots', 'permanent_replication_s
 
 /** Finds the slot entries of a dynamic document that would not create the intended slot. */
 export function slotFindings(document: JsonObject): Finding[] {
-  const checkEntries = (key: string, fault: (name: string, value: Json) => Omit<Finding, 'path'> | null): Finding[] => {
-    const entries = document[key]
-    return Object.entries(isObject(entries) ? entries : {}).flatMap(([name, value]) => {
+  const checkEntries = (key: string, fault: (name: string, value: Json) => Omit<Finding, 'path'> | null): Finding[] =>
+    Object.entries(sectionOf(document, key)).flatMap(([name, value]) => {
       const found = fault(name, value)
       return found ? [{ ...found, path: [key, name] }] : []
     })
-  }
   return [
     ...SLOT_SECTION_NAMES.flatMap((key) => checkEntries(key, slotFault)),
     ...checkEntries('acknowledged_slot_gaps', (_, value) =>

@@ -1,4 +1,5 @@
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { isObject, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
+import { sectionAt } from '../document-path.ts'
 import { derivedParameterWarning, isEnforced } from '../enforced-parameters.ts'
 import { DYNAMIC, keysBelow } from '../keys/all.ts'
 import { validCitus } from '../merged-document.ts'
@@ -69,9 +70,7 @@ function closedSections(document: JsonObject): KeyFinding[] {
   return CLOSED.flatMap((dotted) => {
     const known = keysBelow(dotted)
     const path = dotted.split('.')
-    const section = path.reduce<unknown>((value, key) => (isObject(value) ? value[key] : undefined), document)
-    if (!isObject(section)) return []
-    return Object.keys(section)
+    return Object.keys(sectionAt(document, path))
       .filter((key) => !known.has(key))
       .map((key) => finding([...path, key], unknownKey(key, known)))
   })
@@ -82,12 +81,11 @@ function closedSections(document: JsonObject): KeyFinding[] {
  * under any name, so a mapping with a `command` is not reported.
  */
 function misplacedSections(document: JsonObject): KeyFinding[] {
-  return Object.entries({ postgresql: POSTGRESQL, bootstrap: BOOTSTRAP }).flatMap(([parent, known]) => {
-    const section = document[parent]
-    return Object.entries(isObject(section) ? section : {})
+  return Object.entries({ postgresql: POSTGRESQL, bootstrap: BOOTSTRAP }).flatMap(([parent, known]) =>
+    Object.entries(sectionOf(document, parent))
       .filter(([key, value]) => TOP_LEVEL.has(key) && !known.has(key) && isObject(value) && !('command' in value))
-      .map(([key]) => misplaced([parent, key], 'has no effect here: it belongs at the top level of the file'))
-  })
+      .map(([key]) => misplaced([parent, key], 'has no effect here: it belongs at the top level of the file')),
+  )
 }
 
 function citus(document: JsonObject): KeyFinding[] {
@@ -96,11 +94,9 @@ function citus(document: JsonObject): KeyFinding[] {
 }
 
 function postgresql(document: JsonObject): KeyFinding[] {
-  const section = document['postgresql']
-  if (!isObject(section)) return []
-  const parameters = section['parameters']
+  const section = sectionOf(document, 'postgresql')
   // Enforced parameters are those that the local file cannot set: they come from the dynamic configuration, or the agent derives them.
-  const enforced = isObject(parameters) ? Object.keys(parameters).filter(isEnforced) : []
+  const enforced = Object.keys(sectionOf(section, 'parameters')).filter(isEnforced)
   // An unknown key whose value is a mapping may be a replica method, so it is not reported.
   const unknownEntries = Object.entries(section).filter(([key, value]) => !POSTGRESQL.has(key) && !isObject(value))
   return [

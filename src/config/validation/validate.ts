@@ -3,11 +3,12 @@
  * at startup, what this machine lacks, and the state of the certificates.
  */
 
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { isObject } from '../../cluster/text/json.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { bootstrapDcs } from '../document-path.ts'
 import { bootstrapWarnings, effectiveConfig, localWarnings } from '../effective.ts'
 import { readEnvironment } from '../environment.ts'
 import { type ConfigFiles, realFiles } from '../files.ts'
+import { isSecretPath } from '../keys/all.ts'
 import { asWritten, type LocalConfiguration, loadLocal, locate, minimalProblems, printProblem } from '../local.ts'
 import type { Finding } from '../sections/section.ts'
 import { isWitness } from '../sections/section-store.ts'
@@ -49,38 +50,36 @@ export async function validateConfiguration(request: ValidationRequest): Promise
   return result.exitCode
 }
 
-export async function runValidation(request: ValidationRequest, means: ValidationDeps): Promise<ValidationResult> {
-  const environment = readEnvironment(means.env)
-  const loaded = await loadLocal({ path: request.configPath, environment, files: means.files })
+export async function runValidation(request: ValidationRequest, deps: ValidationDeps): Promise<ValidationResult> {
+  const environment = readEnvironment(deps.env)
+  const loaded = await loadLocal({ path: request.configPath, environment, files: deps.files })
   if (loaded.kind === 'broken') return failed(loaded.problems.map(printProblem))
   const { local } = loaded
   const { configPath, ignoreListenPort } = request
   if (
     Object.keys(local.document).length === 0 &&
     configPath !== null &&
-    (await means.files.kind(configPath)) === 'missing'
+    (await deps.files.kind(configPath)) === 'missing'
   )
     return failed(minimalProblems(local.document, configPath).map(printProblem))
-  // `issues` are the violations of the settings table, and each makes the configuration invalid. A port that this member itself uses (`ownPorts`)
-  // does not count as taken.
-  const issues = await configurationIssues(local.document, {
-    world: means.world,
+  const tableIssues = await configurationIssues(local.document, {
+    world: deps.world,
     ignoreListenPort,
-    ownPorts: ignoreListenPort ? new Set() : await ownPorts(local.document, means.world),
+    ownPorts: ignoreListenPort ? new Set() : await ownPorts(local.document, deps.world),
     document: local.document,
   })
   // A witness runs no PostgreSQL, so of the further checks only those of its certificates apply.
   const found = [
-    ...(isWitness(local.document) ? [] : [...agentProblems(local), ...(await machineWarnings(local, means.world))]),
-    ...(await certificateProblems(local, means.world)),
+    ...(isWitness(local.document) ? [] : [...agentProblems(local), ...(await machineWarnings(local, deps.world))]),
+    ...(await certificateProblems(local, deps.world)),
   ]
   // A key that has an issue already is not reported a second time.
-  const others = found.filter(({ key }) => !issues.some(({ path }) => concernSameKey(path.join('.'), key)))
+  const others = found.filter(({ key }) => !tableIssues.some(({ path }) => concernSameKey(path.join('.'), key)))
   const lines = [
-    ...issues.map((one) => printIssue(one, local)),
+    ...tableIssues.map((one) => printIssue(one, local)),
     ...others.map((one) => `${one.severity === 'fatal' ? '' : 'warning: '}${printProblem(one)}`),
   ]
-  const isInvalid = issues.length > 0 || others.some((one) => one.severity === 'fatal')
+  const isInvalid = tableIssues.length > 0 || others.some((one) => one.severity === 'fatal')
   return {
     exitCode: isInvalid ? 1 : 0,
     stdout: request.print && !isInvalid ? printYaml(withBinDir(asWritten(local)), { width: 80 }) : '',
@@ -90,8 +89,7 @@ export async function runValidation(request: ValidationRequest, means: Validatio
 
 /** Returns what an agent would report at startup with this configuration. `fatal` means that it would not start. */
 function agentProblems(local: LocalConfiguration): Problem<Finding['severity']>[] {
-  const bootstrap = local.document['bootstrap']
-  const dynamic = isObject(bootstrap) && isObject(bootstrap['dcs']) ? bootstrap['dcs'] : {}
+  const dynamic = bootstrapDcs(local.document) ?? {}
   const outcome = effectiveConfig({ local, dynamic, previous: null, place: { cwd: '/', home: '/' } })
   if (outcome.kind === 'ok') return [...outcome.warnings]
   // A problem without a key, such as a missing DCS section, is already reported by the schema's checks.
@@ -122,14 +120,12 @@ function failed(lines: readonly string[]): ValidationResult {
   return { exitCode: 1, stdout: '', stderr: `${lines.join('\n')}\n` }
 }
 
-const SECRET = /^(password|keyfile_password|key_password|token|sslpassword|auth|auth_data)$/
-
 /** `<dotted.path> <value> <message> (<file>:<line>)`; the value of a secret is not shown. */
-function printIssue({ path, shown, message }: Issue, local: LocalConfiguration): string {
-  const secret = shown !== '' && path.some((key) => SECRET.test(key))
+function printIssue({ path, valueText, message }: Issue, local: LocalConfiguration): string {
+  const secret = valueText !== '' && isSecretPath(path)
   const { file, line } = locate(local, path)
   const place = file === null ? '' : ` (${file}${line === null ? '' : `:${line}`})`
-  return `${path.join('.')} ${secret ? '***' : shown} ${message}${place}`
+  return `${path.join('.')} ${secret ? '***' : valueText} ${message}${place}`
 }
 
 /** The printed configuration always shows `postgresql.bin_dir`, which is empty by default. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../cluster/text/json.ts'
-import { likelyMistakes } from './left-as-found.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { likelyMistakes } from './likely-mistakes.ts'
 
 const OTHERS = 'host all all 192.0.2.0/24 scram-sha-256'
 

@@ -1,11 +1,14 @@
-import { splitHostPort } from '../cluster/text/host-port.ts'
-import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
-import { PLACEHOLDER } from './published-passwords.ts'
-import type { Finding } from './sections/section.ts'
-import { accessRuleMistake } from './validation/access-rules.ts'
-import { lockedOut } from './validation/own-access.ts'
+import { splitHostPort } from '../../cluster/text/host-port.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { at } from '../document-path.ts'
+import { PLACEHOLDER } from '../published-passwords.ts'
+import type { Finding } from '../sections/section.ts'
+import { accessRuleMistake } from './access-rules.ts'
+import { lockedOut } from './own-access.ts'
 
 const POSTGRESQL_PORT = '5432'
+const LOCAL_SECTION = ['postgresql']
+const DYNAMIC_SECTION = ['bootstrap', 'dcs', 'postgresql']
 
 /**
  * Finds well-formed values that are probably mistakes in a copied, generated or hand-written file: a placeholder, an address without its
@@ -18,7 +21,8 @@ export function likelyMistakes(document: JsonObject): Finding[] {
     ...slashInScope(document),
     ...commaInName(document),
     ...missingPort(document),
-    ...accessRules(document),
+    ...[LOCAL_SECTION, ['bootstrap'], DYNAMIC_SECTION].flatMap((section) => ruleMistakes(document, [...section, 'pg_hba'])),
+    ...agentLockout(document),
   ]
 }
 
@@ -58,41 +62,26 @@ function missingPort({ postgresql }: JsonObject): Finding[] {
   return [warning(path, `has no port, so that others try ${POSTGRESQL_PORT}, but postgresql.listen has ${port}`)]
 }
 
-function accessRules({ postgresql, bootstrap }: JsonObject): Finding[] {
-  const dcs = isObject(bootstrap) ? bootstrap['dcs'] : undefined
-  const shared = isObject(dcs) ? dcs['postgresql'] : undefined
-  return [
-    ...ruleMistakes(postgresql, ['postgresql']),
-    ...ruleMistakes(bootstrap, ['bootstrap']),
-    ...ruleMistakes(shared, ['bootstrap', 'dcs', 'postgresql']),
-    ...agentLockout(postgresql, shared),
-  ]
+/** The local rules take precedence over those of `bootstrap.dcs`. Nothing is checked if `pg_hba_primary` may replace them. */
+function agentLockout(document: JsonObject): Finding[] {
+  const { postgresql } = document
+  const sections = [LOCAL_SECTION, DYNAMIC_SECTION]
+  if (!isObject(postgresql) || sections.some((section) => at(document, [...section, 'pg_hba_primary']) !== undefined))
+    return []
+  const path = sections.map((section) => [...section, 'pg_hba']).find((one) => rulesAt(document, one).length > 0)
+  if (!path) return []
+  const problem = lockedOut(rulesAt(document, path), postgresql)
+  return problem === null ? [] : [warning(path, problem)]
 }
 
-/**
- * Reports pg_hba rules that lock the agent out. `own` and `shared` are the sections `postgresql` of the file and of `bootstrap.dcs`, and the rules
- * in `own` take precedence. Nothing is checked if either has `pg_hba_primary`, which may replace the rules.
- */
-function agentLockout(own: Json | undefined, shared: Json | undefined): Finding[] {
-  if (!isObject(own) || [own, shared].some((one) => isObject(one) && one['pg_hba_primary'] !== undefined)) return []
-  const places = [
-    { section: own, path: ['postgresql', 'pg_hba'] },
-    { section: shared, path: ['bootstrap', 'dcs', 'postgresql', 'pg_hba'] },
-  ]
-  for (const { section, path } of places) {
-    const rules = isObject(section) ? section['pg_hba'] : undefined
-    if (!Array.isArray(rules) || rules.length === 0) continue
-    const problem = lockedOut(rules as readonly Json[], own)
-    return problem === null ? [] : [warning(path, problem)]
-  }
-  return []
-}
-
-function ruleMistakes(section: Json | undefined, path: readonly string[]): Finding[] {
-  const rules = isObject(section) ? section['pg_hba'] : undefined
-  if (!Array.isArray(rules)) return []
-  return (rules as readonly Json[]).flatMap((rule, i) => {
+function ruleMistakes(document: JsonObject, path: readonly string[]): Finding[] {
+  return rulesAt(document, path).flatMap((rule, i) => {
     const mistake = typeof rule === 'string' ? accessRuleMistake(rule) : null
-    return mistake === null ? [] : [warning([...path, 'pg_hba', String(i)], mistake)]
+    return mistake === null ? [] : [warning([...path, String(i)], mistake)]
   })
+}
+
+function rulesAt(document: JsonObject, path: readonly string[]): readonly Json[] {
+  const rules = at(document, path)
+  return Array.isArray(rules) ? rules : []
 }
