@@ -16,15 +16,13 @@ import { type LocalConfiguration, locate, type Source } from './local.ts'
 import { mergedDocument, validCitus } from './merged-document.ts'
 import { type Finding, Section } from './sections/section.ts'
 import { bootstrapConfig } from './sections/section-bootstrap.ts'
-import { divergedWalConfig } from './sections/section-diverged-wal.ts'
-import { fenceConfig } from './sections/section-fence.ts'
-import { journalConfig } from './sections/section-journal.ts'
+import { divergedWalConfig, journalConfig } from './sections/section-directories.ts'
 import { logConfig } from './sections/section-log.ts'
 import { type Place, postgresqlConfig } from './sections/section-postgresql.ts'
 import { ctlConfig, restapiConfig } from './sections/section-restapi.ts'
 import { noStoreMessage, storeConfig, storePrefix } from './sections/section-store.ts'
 import { virtualIpConfig } from './sections/section-virtual-ip.ts'
-import { watchdogConfig } from './sections/section-watchdog.ts'
+import { fenceConfig, watchdogConfig } from './sections/section-fencing.ts'
 import type { Config, Problem } from './types.ts'
 import { checkSecurity } from './validation/security.ts'
 import { unknownKeys } from './validation/unknown-keys.ts'
@@ -57,11 +55,11 @@ export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
   const { local, dynamic, previous, place, minimumTiming = MINIMUM_TIMING } = request
   const shapeError = fatalShapeError(local.document)
   if (shapeError) return { kind: 'broken', problems: [withLocation(shapeError, local)], exitCode: 1 }
-  const accepted = readDynamic(dynamic, minimumTiming, previous?.dynamic ?? request.lastGood)
-  const { config, findings } = parseSections(local.document, accepted, place)
+  const dynamicInForce = readDynamic(dynamic, minimumTiming, previous?.dynamic ?? request.lastGood)
+  const { config, findings } = parseSections(local.document, dynamicInForce, place)
   const fatal = findings.filter((one) => one.severity === 'fatal')
   if (fatal.length > 0) return { kind: 'broken', problems: fatal.map((one) => withLocation(one, local)), exitCode: 1 }
-  const fromDynamic = dynamicProblems(accepted.findings, dynamic, local)
+  const fromDynamic = dynamicProblems(dynamicInForce.findings, dynamic, local)
   // A finding with a key but without a file is in no local source, and so comes from the dynamic document. It is left out here, because `fromDynamic`
   // already has it.
   const fromSections = findings
@@ -183,8 +181,8 @@ function parseSections(
     postgresql,
     watchdog: watchdogConfig(root.section('watchdog')),
     fence: fenceConfig(root.section('fence')),
-    divergedWal: divergedWalConfig(root.section('diverged_wal'), postgresql.dataDir, place),
-    journal: journalConfig(root.section('journal'), postgresql.dataDir, place),
+    divergedWal: divergedWalConfig(root.section('diverged_wal'), postgresql.dataDir, place.cwd),
+    journal: journalConfig(root.section('journal'), postgresql.dataDir, place.cwd),
     virtualIp: virtualIpConfig(root.section('virtual_ip')),
     tags: tagsConfig(root.section('tags')),
   }

@@ -194,7 +194,7 @@ export interface JournalConfig {
   readonly size: number
 }
 
-/** Where the agent keeps WAL that a rewind or a new copy discards. Patroni ignores these settings. */
+/** Where the agent keeps WAL that rewinding or reinitializing discards. Patroni ignores these settings. */
 export interface DivergedWalConfig {
   /** An absolute path. */
   readonly dir: string

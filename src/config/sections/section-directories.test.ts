@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Finding, Section } from './section.ts'
-import { divergedWalConfig } from './section-diverged-wal.ts'
+import { divergedWalConfig } from './section-directories.ts'
 
 test('diverged_wal takes sizes with units, and an unusable value is reported and replaced by its default', () => {
   const findings: Finding[] = []
   const read = (document: JsonObject): unknown =>
-    divergedWalConfig(new Section(document, ['diverged_wal'], findings), '/data', { cwd: '/' })
+    divergedWalConfig(new Section(document, ['diverged_wal'], findings), '/data', '/')
   assert.deepEqual(read({ dir: 'x', max_size: '5GB', retention_days: 1 }), {
     dir: '/x',
     maxBytes: 5 * 2 ** 30,
