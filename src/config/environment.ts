@@ -23,8 +23,7 @@ export interface Environment {
 interface Variable {
   readonly path: readonly string[]
   readonly type: VariableType
-  /** The variable never creates its section. */
-  readonly conditional?: true
+  readonly needsSection?: true
 }
 
 /** Variables with a meaning of their own (spec configuration.md 4.2), without the prefix. */
@@ -44,8 +43,8 @@ const NAMED_VARIABLES: ReadonlyMap<string, Variable> = new Map<string, Variable>
     'etcd3.password_file',
     'consul.token_file',
     'zookeeper.key_password_file',
-  ].map((path) => [variableName(path), { path: path.split('.'), type: 'text', conditional: true }] as const),
-  ['RETRIABLE_HTTP_CODES', { path: ['kubernetes', 'retriable_http_codes'], type: 'list', conditional: true }],
+  ].map((path) => [variableName(path), { path: path.split('.'), type: 'text', needsSection: true }] as const),
+  ['RETRIABLE_HTTP_CODES', { path: ['kubernetes', 'retriable_http_codes'], type: 'list', needsSection: true }],
 ])
 
 /** The older names of some variables (spec configuration.md 3.14). If both are set, the newer one wins. */
@@ -103,7 +102,7 @@ export function readEnvironment(env: Readonly<Record<string, string | undefined>
     const value = parseVariable(text, found.type)
     if (value.kind === 'unreadable') warnings.push(`${name}: ${value.message}`)
     if (value.kind !== 'value') continue
-    const target = found.conditional ? conditional : document
+    const target = found.needsSection ? conditional : document
     target.set(found.path, value.value)
     origins.set(found.path.join('.'), name)
   }

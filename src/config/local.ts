@@ -64,7 +64,7 @@ export async function loadLocal(request: LocalRequest): Promise<LocalOutcome> {
   const isFromConfigurationVariable = sources.some(
     ({ origin }) => origin.kind === 'file' && origin.path === CONFIGURATION_VARIABLE,
   )
-  // The `conditional` variables only add to sections that exist already. Like the other variables, they do not apply to `PATRONI_CONFIGURATION`.
+  // No other variable applies to `PATRONI_CONFIGURATION`.
   const complete = isFromConfigurationVariable ? merged : addConditional(merged, environment.conditional)
   const written = withModernShapes(complete)
   const { document, ...secrets } = await readSecrets(written)

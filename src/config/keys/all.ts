@@ -6,14 +6,14 @@ import { BOOTSTRAP_KEYS, POSTGRESQL_KEYS } from './postgresql.ts'
 import { REST_KEYS } from './rest.ts'
 import { STORE_KEYS } from './stores.ts'
 
-const isSecret = ({ path }: Key): boolean => /(password|\.token)$/.test(path)
+const hasFileVariant = ({ path }: Key): boolean => /(password|\.token)$/.test(path)
 
 /** The keys that may have a secret. None of them is a part of the dynamic configuration. */
 const CONNECTION_KEYS = [...STORE_KEYS, ...REST_KEYS, ...POSTGRESQL_KEYS]
 
 /** The secrets that can be read from a file, which the same key with `_file` names. */
 export const SECRET_PATHS: readonly (readonly string[])[] = [
-  ...CONNECTION_KEYS.filter(isSecret).map(({ path }) => path.split('.')),
+  ...CONNECTION_KEYS.filter(hasFileVariant).map(({ path }) => path.split('.')),
   ['zookeeper', 'auth_data', 'digest'],
 ]
 
@@ -22,7 +22,7 @@ function fileKeyOf(secret: Key): Key {
     ...secret,
     path: `${secret.path}_file`,
     meaning: `A [file](security.md#passwords-in-files) that holds \`${secret.path.split('.').at(-1)}\`.`,
-    otherwise: undefined,
+    defaultText: undefined,
     rule: secret.rule && { check: secret.rule.check },
   }
 }
@@ -30,7 +30,7 @@ function fileKeyOf(secret: Key): Key {
 /** Every known key, in the order of the reference page. */
 export const KEYS: readonly Key[] = [
   ...MEMBER_KEYS,
-  ...CONNECTION_KEYS.flatMap((key) => (isSecret(key) ? [key, fileKeyOf(key)] : [key])),
+  ...CONNECTION_KEYS.flatMap((key) => (hasFileVariant(key) ? [key, fileKeyOf(key)] : [key])),
   ...BOOTSTRAP_KEYS,
   ...CLUSTER_KEYS,
 ]

@@ -1,8 +1,4 @@
-/*
- * The dynamic configuration in the settings table (key.ts), from which defaults, validation and the reference page derive. A row is `name:
- * [description, options]`, and the second argument of `section` says what makes a new value take effect. Among the options, `otherwise` gives a
- * default in words, `check` validates the value in the file, and `type` or `schema` describes it for the JSON schema.
- */
+/* The rows of the settings table (key.ts) for the dynamic configuration. */
 import { BACKUP_SETTINGS } from '../../cluster/settings/backup-plan.ts'
 import { DEFAULT_LOCKS } from '../../cluster/settings/lock-table.ts'
 import type { FileRule, Setting } from '../../cluster/settings/setting.ts'
@@ -21,7 +17,7 @@ function settingKeys(path: string, rows: Readonly<Record<string, Setting>>): rea
     meaning: row.meaning,
     change: 'reload',
     default: row.default,
-    otherwise: row.otherwise,
+    defaultText: row.otherwise,
     schema: row.schema,
     rule: row.inFile ? { check: settingCheck(name, row, row.inFile) } : null,
     env: null,
@@ -51,14 +47,14 @@ export const CLUSTER_KEYS: readonly Key[] = [
   ...section('bootstrap.dcs', 'reload', {
     'slots.<name>.type': [
       '`physical` or `logical`.',
-      { otherwise: 'logical with `database` and `plugin`', type: 'string' },
+      { defaultText: 'logical with `database` and `plugin`', type: 'string' },
     ],
     'slots.<name>.database': ['Database of a logical slot.', { type: 'string' }],
     'slots.<name>.plugin': ['Output plugin of a logical slot.', { type: 'string' }],
     'slots.<name>.cluster_type': ['Only in a cluster of this type: `primary`, `standby`.', { type: 'string' }],
     'slots.<name>.expendable': [
       'The agent stops retaining WAL for the slot before the disk fills, and reports the gap.',
-      { otherwise: 'false', type: 'boolean' },
+      { defaultText: 'false', type: 'boolean' },
     ],
   }),
   ...settingKeys('bootstrap.dcs.routing', ROUTING_SETTINGS),

@@ -38,7 +38,7 @@ export interface Key {
   readonly change: Change
   readonly default: Json | undefined
   /** The default in words, if it depends on something else. */
-  readonly otherwise: string | undefined
+  readonly defaultText: string | undefined
   /** The JSON Schema of the value, or `null` if it follows from the check in `rule`. */
   readonly schema: JsonObject | null
   /** What `--validate-config` checks, if anything. */
@@ -62,7 +62,7 @@ const TYPES = {
  */
 interface KeyOptions extends Partial<Rule> {
   readonly default?: Json
-  readonly otherwise?: string
+  readonly defaultText?: string
   readonly change?: Change
   readonly type?: keyof typeof TYPES
   readonly schema?: JsonObject
@@ -80,8 +80,7 @@ export function sectionWithVariables(path: string, change: Change, keys: Rows): 
 export function section(path: string, change: Change, keys: Rows, hasVariables = false): readonly Key[] {
   return Object.entries(keys).map(([name, entry]) => {
     const [meaning, options] = typeof entry === 'string' ? [entry, {}] : entry
-    // With `always`, the check runs even if the key is missing.
-    const { mandatory = false, always = false } = options
+    const { mandatory = false, checksIfMissing = false } = options
     const schema = options.schema ?? (options.type ? TYPES[options.type] : null)
     const check = options.check ?? (schema ? null : checkOfType(options.default))
     const env = hasVariables ? variableType(check) : null
@@ -90,9 +89,9 @@ export function section(path: string, change: Change, keys: Rows, hasVariables =
       meaning,
       change: options.change ?? change,
       default: options.default,
-      otherwise: options.otherwise,
+      defaultText: options.defaultText,
       schema,
-      rule: check && { check, mandatory, always },
+      rule: check && { check, mandatory, checksIfMissing },
       env: options.env === undefined ? env : options.env,
     }
   })

@@ -9,11 +9,7 @@ const siteName = text((site) => (site === '' ? 'expected the name of a site, not
 
 const LEVELS = 'DEBUG, INFO, WARNING, ERROR, CRITICAL'
 
-/**
- * Declares the configuration keys for the member's identity, and for the agent's work besides managing PostgreSQL. Each key has its description for
- * the manual, and its default and check. `otherwise` describes in words a default that is computed, and `env` says how the key's environment variable
- * is read. The second argument of `section` says whether a change needs a restart of the agent (`agent`) or only a `reload`.
- */
+/** The rows of the settings table (key.ts) for the member's identity, and for the agent's work besides managing PostgreSQL. */
 export const MEMBER_KEYS = [
   ...section('', 'agent', {
     scope: ['Name of the cluster, the same for all its members.', { mandatory: true, env: 'text' }],
@@ -53,13 +49,13 @@ export const MEMBER_KEYS = [
         env: 'format',
       },
     ],
-    dateformat: ['How the time is printed, as for strftime.', { otherwise: 'ISO, with milliseconds' }],
+    dateformat: ['How the time is printed, as for strftime.', { defaultText: 'ISO, with milliseconds' }],
     static_fields: ['Fields that each JSON line gets.', { default: {} }],
     max_queue_size: ['Log queue length; excess lines are dropped and counted.', { default: 1000 }],
     dir: ['An existing directory: the log goes into `patroni.log` there and no longer to standard error.', {}],
     mode: [
       'Permissions of the log files; write octal as `0644`.',
-      { otherwise: '0666 without the umask', check: strictInteger(0, 511) },
+      { defaultText: '0666 without the umask', check: strictInteger(0, 511) },
     ],
     file_num: ['How many older log files are kept.', { default: 4 }],
     file_size: ['Log rotation size, in bytes.', { default: 25_000_000 }],
@@ -101,7 +97,7 @@ export const MEMBER_KEYS = [
   ...section('journal', 'agent', {
     dir: [
       'Where the journal is, outside of the data directory. Unknown to Patroni.',
-      { otherwise: '`<data_dir>.journal`', type: 'string' },
+      { defaultText: '`<data_dir>.journal`', type: 'string' },
     ],
     size: [
       'Total size in bytes, at least 1048576; 0 disables the files.',
@@ -111,7 +107,7 @@ export const MEMBER_KEYS = [
   ...section('diverged_wal', 'reload', {
     dir: [
       'Where this member saves WAL that rewinding or reinitializing discards, outside of the data directory. Unknown to Patroni.',
-      { otherwise: '`<data_dir>.diverged`', type: 'string' },
+      { defaultText: '`<data_dir>.diverged`', type: 'string' },
     ],
     max_size: [
       'Limit for all saved WAL together, in bytes or with a unit; 0: commits are counted, and no WAL is saved.',

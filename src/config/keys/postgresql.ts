@@ -1,9 +1,4 @@
-/*
- * The sections `postgresql` and `bootstrap` of the settings table (key.ts), from which defaults, validation and the reference page derive. A row is
- * `name: [description, options]`. The second argument of `section`, or a row's `change`, says what makes a new value take effect: a reload, a restart
- * of PostgreSQL or of the agent, or only the creation of a new cluster. `otherwise` describes a default that is not a constant. `env` gives the key
- * an environment variable and says how it is parsed, and `always` runs its check even if the key is missing.
- */
+/* The rows of the settings table (key.ts) for the sections `postgresql` and `bootstrap`. */
 import { isObject } from '../../cluster/text/json.ts'
 import { dictionary, either, integerInRange, list, schemaOf, string, strings, withSchema } from '../validation/check.ts'
 import { address, listen } from '../validation/network.ts'
@@ -31,11 +26,11 @@ const keysPerRole = (key: string, meaning: (role: string) => string, type: 'mapp
     Object.fromEntries(Object.entries(ROLES).map(([role, words]) => [`${key}_${role}`, [meaning(words), { type }]])),
   )
 
-/** Builds the keys of one user under `postgresql.authentication`. `fallback` describes its defaults, and is empty if it has none. */
-const userKeys = (name: string, whose: string, fallback: string): readonly Key[] =>
+/** Builds the keys of one user under `postgresql.authentication`. */
+const userKeys = (name: string, whose: string, defaultText?: string): readonly Key[] =>
   sectionWithVariables(`postgresql.authentication.${name}`, 'reload', {
-    username: [`User name ${whose}.`, { mandatory: true, ...(fallback !== '' && { otherwise: fallback }) }],
-    password: ['Its password.', fallback === '' ? { otherwise: 'none is sent' } : { otherwise: fallback }],
+    username: [`User name ${whose}.`, { mandatory: true, ...(defaultText && { defaultText }) }],
+    password: ['Its password.', { defaultText: defaultText ?? 'none is sent' }],
     ...Object.fromEntries(LIBPQ_KEYS.map(([key, meaning]) => [key, [meaning, { type: 'string' }]] as const)),
   })
 
@@ -63,7 +58,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     ],
     connect_address: [
       'Advertised address and port.',
-      { otherwise: 'the address of this host', check: address, mandatory: true, env: 'text' },
+      { defaultText: 'the address of this host', check: address, mandatory: true, env: 'text' },
     ],
     proxy_address: [
       'Address and port of a pooler in front of this PostgreSQL, published as `proxy_url`.',
@@ -79,7 +74,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     ],
     config_dir: [
       'Directory of the PostgreSQL configuration.',
-      { otherwise: '`data_dir`', change: 'agent', type: 'string', env: 'text' },
+      { defaultText: '`data_dir`', change: 'agent', type: 'string', env: 'text' },
     ],
     config_base_name: [
       '`<name>.conf` is written, and includes `<name>.base.conf`.',
@@ -88,18 +83,18 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     bin_dir: [
       'Directory of the PostgreSQL binaries.',
       {
-        otherwise: 'looked up in `PATH`',
+        defaultText: 'looked up in `PATH`',
         change: 'agent',
         schema: { type: 'string' },
         check: binDir,
-        always: true,
+        checksIfMissing: true,
         env: 'text',
       },
     ],
     database: ['Database that the agent connects to.', { default: 'postgres', change: 'agent', type: 'string' }],
     pgpass: [
       'File that the agent writes for programs that need a password.',
-      { otherwise: '`$HOME/pgpass`', change: 'agent', type: 'string', env: 'text' },
+      { defaultText: '`$HOME/pgpass`', change: 'agent', type: 'string', env: 'text' },
     ],
     use_unix_socket: [
       'The agent connects to its own server through a Unix socket.',
@@ -114,12 +109,12 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
   }),
   ...keysPerRole('parameters', (role) => `Parameters over those, while this member is ${role}.`, 'mapping'),
   ...section('postgresql', 'reload', {
-    pg_hba: ['The lines of pg_hba.conf.', { otherwise: 'the file stays as it is', check: linesCheck }],
+    pg_hba: ['The lines of pg_hba.conf.', { defaultText: 'the file stays as it is', check: linesCheck }],
     pg_hosts: [
       'The lines of pg_hosts.conf, from PostgreSQL 19 on. PostgreSQL reports a wrong line only in its log.',
-      { otherwise: 'the file stays as it is', check: linesCheck },
+      { defaultText: 'the file stays as it is', check: linesCheck },
     ],
-    pg_ident: ['The lines of pg_ident.conf.', { otherwise: 'the file stays as it is', check: linesCheck }],
+    pg_ident: ['The lines of pg_ident.conf.', { defaultText: 'the file stays as it is', check: linesCheck }],
   }),
   ...keysPerRole('pg_hba', (role) => `The lines of pg_hba.conf while this member is ${role}.`, 'strings'),
   ...keysPerRole('pg_hosts', (role) => `The lines of pg_hosts.conf while this member is ${role}.`, 'strings'),
@@ -165,9 +160,8 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
   ...userKeys(
     'superuser',
     "of the agent in PostgreSQL. Without it, `PGUSER` or else the name of the agent's operating system user",
-    '',
   ),
-  ...userKeys('replication', 'of standbys and base backups', ''),
+  ...userKeys('replication', 'of standbys and base backups'),
   ...userKeys('rewind', 'of pg_rewind', 'those of the superuser'),
   ...section(
     'postgresql.bin_name',
@@ -189,7 +183,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
   ...section('postgresql.<method>', 'reload', {
     command: [
       'Command of a method in `create_replica_methods`.',
-      { otherwise: 'the name of the method', type: 'string' },
+      { defaultText: 'the name of the method', type: 'string' },
     ],
     keep_data: ['The data directory is not emptied before.', { default: false, type: 'boolean' }],
     no_leader: ['The method also works while no member is running.', { default: false, type: 'boolean' }],
@@ -210,7 +204,7 @@ export const BOOTSTRAP_KEYS: readonly Key[] = section('bootstrap', 'new cluster'
   ],
   members: [
     'Members that must all be present and empty before a cluster is created, by name or by the host of their REST address. `matriarchctl bootstrap` creates it without the absent ones.',
-    { otherwise: 'with Raft, the agents at `raft.partner_addrs`', type: 'strings' },
+    { defaultText: 'with Raft, the agents at `raft.partner_addrs`', type: 'strings' },
   ],
   post_bootstrap: ['Command that runs after bootstrap; it gets a connection string.', { type: 'string' }],
   post_init: ['Another spelling of it.', { type: 'string' }],

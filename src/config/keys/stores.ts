@@ -1,8 +1,4 @@
-/*
- * The table of the configuration keys for each kind of DCS. The reference page, the schema and `--validate-config` are all derived from it. A row has
- * a key's description and its options: `otherwise` is a default in words, `check` validates the value, and `change` overrides what the section says
- * about a change. The second argument of `section` says what a change needs: a `reload`, or a restart of the `agent`.
- */
+/* The rows of the settings table (key.ts) for each kind of DCS. */
 import {
   boolean,
   dictionary,
@@ -23,10 +19,10 @@ import { section, sectionWithVariables } from './key.ts'
 const positive = real((value) => value > 0)
 const namedPort = mapping({ name: { check: string, mandatory: true }, port: { check: port, mandatory: true } })
 
-/** The sections `etcd3` and `etcd` have the same keys. `what` names the service in their descriptions. */
-const etcd = (name: string, what: string) =>
+/** The sections `etcd3` and `etcd` have the same keys. */
+const etcd = (name: string, serviceName: string) =>
   section(name, 'agent', {
-    host: [`Address and port of one member of ${what}; the others are learned from it.`, { check: reachable(2379) }],
+    host: [`Address and port of one member of ${serviceName}; the others are learned from it.`, { check: reachable(2379) }],
     hosts: ['Several of them, as a list or separated by commas.', { check: reachableHosts(2379) }],
     url: 'One of them as a URL.',
     proxy: 'URL of a proxy before it; members are not looked up.',
@@ -41,7 +37,7 @@ const etcd = (name: string, what: string) =>
     password: ['Its password.', { change: 'reload' }],
     cacert: 'CA file for verifying etcd.',
     cert: 'Client certificate file.',
-    key: ['Private key file.', { otherwise: 'in `cert`' }],
+    key: ['Private key file.', { defaultText: 'in `cert`' }],
   })
 
 /** The sections of the DCS backends. Only one is used, the first in alphabetical order. */
@@ -52,7 +48,7 @@ export const STORE_KEYS = [
     self_addr: ['Advertised Raft address and port.', { check: address, mandatory: true }],
     bind_addr: [
       'Address and port to listen on.',
-      { otherwise: 'all interfaces with a password or TLS, otherwise `self_addr`', check: listen({}) },
+      { defaultText: 'all interfaces with a password or TLS, otherwise `self_addr`', check: listen({}) },
     ],
     partner_addrs: [
       'Addresses and ports of the other members.',
@@ -63,11 +59,11 @@ export const STORE_KEYS = [
       'With `false` this member gets the Raft log, but no vote. Leave it out of the `partner_addrs` of the others.',
       { default: true, env: null },
     ],
-    data_dir: ['Directory of the Raft log.', { otherwise: 'the working directory' }],
+    data_dir: ['Directory of the Raft log.', { defaultText: 'the working directory' }],
     password: 'Shared secret for authentication and encryption.',
     cacert: 'Dedicated CA file of the Raft group; enables mutual TLS.',
     cert: 'File with the certificate of this member.',
-    key: ['Private key file.', { otherwise: 'in `cert`' }],
+    key: ['Private key file.', { defaultText: 'in `cert`' }],
     min_timeout: ['Validated and ignored: Raft timing is fixed.', { default: 0.4, check: positive }],
     max_timeout: ['Validated and ignored.', { default: 1.4, check: positive }],
     connection_timeout: ['Validated and ignored.', { default: 3.5, check: positive }],
@@ -127,9 +123,9 @@ export const STORE_KEYS = [
     bootstrap_labels: ['Pod labels during bootstrap.', { check: dictionary }],
     use_endpoints: ['The lock is on Endpoints rather than on ConfigMaps.', { default: false }],
     pod_ip: ['Address of this pod.', { check: podIp }],
-    ports: ['Ports of the endpoint.', { otherwise: 'one, 5432', check: list(namedPort) }],
+    ports: ['Ports of the endpoint.', { defaultText: 'one, 5432', check: list(namedPort) }],
     bypass_api_service: ['The API servers are asked directly.', { default: false }],
-    cacert: ['CA file of the API server.', { otherwise: 'that of the service account' }],
+    cacert: ['CA file of the API server.', { defaultText: 'that of the service account' }],
     retriable_http_codes: [
       'HTTP codes to retry, besides 500, 503 and 504.',
       { schema: { type: ['integer', 'array', 'string'] }, check: either(integer, list(integer)) },

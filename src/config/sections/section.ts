@@ -81,9 +81,8 @@ export class Section {
   }
 
   /** Any value that is not empty, zero or false counts as true. That includes the text "off", so such a text gets a warning. */
-  flag(key: string, fallback = false): boolean {
+  flag(key: string): boolean {
     const value = this.get(key)
-    if (value === undefined) return fallback
     if (typeof value === 'string' && value !== '' && parseBool(value) === false)
       this.warning(key, 'is text, which counts as true; write false without quotes to switch it off')
     return isTruthy(value)

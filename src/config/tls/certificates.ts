@@ -25,10 +25,10 @@ export interface CertificateUse {
 
 export interface CertificateFinding extends Pick<Problem, 'key' | 'message'> {
   /**
-   * `error` means that the server cannot start or the members cannot connect. `doubt` means that this depends on the other hosts' files.
+   * `error` means that the server cannot start or the members cannot connect. `possible` means that this depends on the other hosts' files.
    * `expiry` means that a certificate expires soon, or has expired where no member verifies it.
    */
-  readonly kind: 'error' | 'doubt' | 'expiry'
+  readonly kind: 'error' | 'possible' | 'expiry'
 }
 
 export interface CertificateVerdict {
@@ -157,7 +157,7 @@ export function judgeCertificates(
 
 export type Fault = Omit<CertificateFinding, 'key'>
 const error = (message: string): Fault => ({ kind: 'error', message })
-const possibleFault = (message: string): Fault => ({ kind: 'doubt', message })
+const possibleFault = (message: string): Fault => ({ kind: 'possible', message })
 
 function keyAndNameFaults(use: CertificateUse, [own]: readonly X509Certificate[], texts: FileTexts): readonly Fault[] {
   const { file, keyFile, hosts } = use

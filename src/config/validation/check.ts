@@ -174,8 +174,8 @@ export function allOf(...checks: readonly Check[]): Check {
 export interface Rule {
   readonly check: Check
   readonly mandatory?: boolean
-  /** The check runs even if the key is missing, and then gets an empty text. */
-  readonly always?: boolean
+  /** For a missing key the check gets an empty text. */
+  readonly checksIfMissing?: boolean
 }
 
 /** Checks the known keys of a mapping, and ignores others. At least one key of `anyOf` must be present. */
@@ -187,7 +187,7 @@ export function mapping(keys: Readonly<Record<string, Rule>>, anyOf: readonly st
       const found: Issue[] = []
       for (const [name, key] of Object.entries(keys)) {
         const present = value[name]
-        if (present !== undefined || key.always) {
+        if (present !== undefined || key.checksIfMissing) {
           const answer = await key.check(present ?? '', context)
           found.push(...answer.map((problem) => underKey(name, problem)))
         } else if (key.mandatory || (noneOf && anyOf.includes(name))) {

@@ -157,8 +157,8 @@ function row(key: Key, section: string, usual: Change, schema: JsonObject): read
   ]
 }
 
-function defaultOf({ default: value, otherwise, path }: Key, schema: JsonObject): string {
-  if (otherwise !== undefined) return otherwise
+function defaultOf({ default: value, defaultText, path }: Key, schema: JsonObject): string {
+  if (defaultText !== undefined) return defaultText
   // YAML 1.1 reads `off` as false, so the default is shown as `off`, the way that users write it.
   if (value === false && wordsOf(schemaAt(schema, path.split('.'))).includes('off')) return code('off')
   if (value !== undefined) return typeof value === 'string' ? code(value) : code(JSON.stringify(value))
