@@ -1,10 +1,5 @@
-import type { Places } from './facts.ts'
+import type { Places, WrittenFile } from './container.ts'
 import type { Variables } from './variables.ts'
-
-export interface WrittenFile {
-  readonly path: string
-  readonly text: string
-}
 
 export interface Certificates {
   readonly certificate: string

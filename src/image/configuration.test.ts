@@ -12,7 +12,7 @@ import { unknownKeys } from '../config/validation/unknown-keys.ts'
 import { parseYaml } from '../config/yaml/yaml.ts'
 import { markAsCopy } from '../pg-tools/copy-mark.ts'
 import { imageConfiguration } from './configuration.ts'
-import type { ImageFacts } from './facts.ts'
+import type { ImageFacts } from './container.ts'
 import type { Environment } from './variables.ts'
 
 const FACTS: ImageFacts = {
@@ -73,9 +73,9 @@ test('the variable PGWAL sets the directory for the WAL', () => {
 })
 
 test('the output plugins that the image ships are listed in output_plugin_libraries, if this PostgreSQL has that parameter', () => {
-  const allowed = (libraries: readonly string[], restrictingPlugins = ['17']): Json | undefined =>
+  const allowed = (libraries: readonly string[], majorsRestrictingPlugins = ['17']): Json | undefined =>
     at(
-      made({}, { libraries: { 17: libraries }, restrictingPlugins }).document,
+      made({}, { libraries: { 17: libraries }, majorsRestrictingPlugins }).document,
       'postgresql.parameters.output_plugin_libraries',
     )
   assert.equal(allowed(['pg_cron', 'pglogical_output', 'wal2json']), 'pgoutput,test_decoding,wal2json,pglogical_output')

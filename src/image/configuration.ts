@@ -1,22 +1,21 @@
 import { joinHostPort } from '../cluster/text/host-port.ts'
-import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
-import { textForm } from '../cluster/text/values.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { addConditional, readEnvironment } from '../config/environment.ts'
 import { printYaml } from '../config/yaml/yaml-print.ts'
 import { backupSettings } from './backups/settings.ts'
-import { readCertificates, type WrittenFile } from './certificates.ts'
-import { firstSettings, initdbOptions } from './cluster.ts'
-import { withImageDefaults, withoutSpiloLibraries } from './completed.ts'
+import { readCertificates } from './certificates.ts'
+import { defaultBootstrapDcs, initdbOptions } from './bootstrap-defaults.ts'
+import { mergeAsSpilo, missingPrograms, withImageDefaults, withoutSpiloLibraries } from './spilo-configuration.ts'
 import { parseCrontab } from './cron/table.ts'
-import type { ImageFacts, Places } from './facts.ts'
-import { firstStatements } from './first-database.ts'
+import type { ImageFacts, Places, WrittenFile } from './container.ts'
+import { postInitScript } from './post-init.ts'
 import { readHumanLogin } from './human-login.ts'
 import { readOrigin } from './origin.ts'
 import { chosenMajor, serverSection } from './server.ts'
 import { storeSection } from './store.ts'
 import { passwordKeys, readUsers } from './users.ts'
 import { type Environment, Variables } from './variables.ts'
-import { aboutOlderBackups, unusedVariablesNote } from './without-effect.ts'
+import { aboutOlderBackups, unusedVariablesNote } from './unused-variables.ts'
 
 export type ImageConfiguration =
   | {
@@ -49,19 +48,19 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const yamlVariable = variables.mapping('SPILO_CONFIGURATION') ?? variables.mapping('PATRONI_CONFIGURATION') ?? {}
   const patroniVariables = readEnvironment(env)
   variables.problems.push(...patroniVariables.warnings)
-  // The `conditional` variables only add to a section that other `PATRONI_*` variables have created.
-  const userConfig = merged(yamlVariable, addConditional(patroniVariables.document, patroniVariables.conditional))
+  const userConfig = mergeAsSpilo(yamlVariable, addConditional(patroniVariables.document, patroniVariables.conditional))
 
   const users = readUsers(variables, userConfig)
   const major = chosenMajor(variables, facts, userConfig)
+  const container = { facts, places, major }
   const certificates = readCertificates(variables, places, 'SSL')
   const restCertificates = readCertificates(variables, places, 'SSL_RESTAPI')
-  const backups = backupSettings(variables, { facts, places, major }, scope)
-  // The origin is where the first data come from, if not from initdb: a clone, or the source of a standby cluster.
-  const origin = readOrigin(variables, { facts, places, major }, { scope, archive: backups })
-  const login = readHumanLogin(variables, { facts, places, major })
+  const backups = backupSettings(variables, container, scope)
+  const origin = readOrigin(variables, container, { scope, archive: backups })
+  const login = readHumanLogin(variables, container)
+  const archiveCommand = backups?.archiveCommand ?? null
   const hasCron = facts.libraries[major]?.includes('pg_cron') ?? false
-  const statements = `${places.run}/first-database.sql`
+  const postInitFile = `${places.run}/first-database.sql`
   const apiPort = variables.integer('APIPORT', [1, 65535]) ?? 8008
   const store = storeSection(variables, facts, places)
   const needsPodLabel = variables.text('KUBERNETES_SERVICE_HOST') !== null && !('kubernetes' in store)
@@ -84,19 +83,13 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
       ...(restCertificates.caFile ? { cafile: restCertificates.caFile } : {}),
     },
     bootstrap: {
-      dcs: firstSettings(facts, { ...origin.dynamic, ...(backups ? { backup: backups.section } : {}) }),
+      dcs: { ...defaultBootstrapDcs(facts), ...origin.bootstrapDcs, ...(backups ? { backup: backups.section } : {}) },
       initdb: initdbOptions(variables),
-      post_init: `psql -X -q -f ${statements}`,
+      post_init: `psql -X -q -f ${postInitFile}`,
       ...origin.bootstrap,
     },
     postgresql: {
-      ...serverSection(variables, facts, places, {
-        major,
-        users,
-        certificates,
-        login,
-        archiveCommand: backups?.archiveCommand ?? null,
-      }),
+      ...serverSection(variables, container, { users, certificates, login, archiveCommand }),
       ...(backups ? { recovery_conf: { restore_command: backups.restoreCommand } } : {}),
       ...origin.postgresql,
       ...(callback ? { callbacks: { on_start: callback, on_stop: callback, on_role_change: callback } } : {}),
@@ -104,12 +97,12 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   }
   const userConfigWithDefaults = withImageDefaults(userConfig, variables, initdbOptions(variables))
   const { document: finalConfig, note: aboutLibraries } = withoutSpiloLibraries(
-    merged(document, userConfigWithDefaults),
+    mergeAsSpilo(document, userConfigWithDefaults),
     facts,
     major,
   )
-  variables.problems.push(...missingPrograms(finalConfig, facts.hasWalG ? MISSING_PROGRAMS : MISSING_WITHOUT_WALG))
-  const pooler = readPooler(variables, places)
+  variables.problems.push(...missingPrograms(finalConfig, facts))
+  const pooler = poolerFiles(variables, places)
   // CRONTAB runs only with ENABLE_CRONTAB, because earlier images ignored it. A manifest may still list jobs that run elsewhere by now, or must not
   // run.
   const crontab = variables.flag('ENABLE_CRONTAB') ? (variables.text('CRONTAB') ?? '') : ''
@@ -118,7 +111,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   if (variables.problems.length > 0) return { kind: 'refused', problems: variables.problems }
   const files: readonly WrittenFile[] = [
     { path: `${places.run}/postgres.yml`, text: printYaml(finalConfig, { sortKeys: false }) },
-    { path: statements, text: firstStatements(users, login.role, hasCron) },
+    { path: postInitFile, text: postInitScript(users, login.role, hasCron) },
     ...certificates.files,
     ...restCertificates.files,
     ...login.files,
@@ -147,16 +140,13 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
 }
 
 function readPlaces(variables: Variables): Places {
-  // The paths are restricted, because they become part of shell commands.
-  const path = (name: string): string | null =>
-    variables.matching(name, /^\/[\w./@+-]+$/, 'a path that begins with /, without blanks or quotes')
-  const home = path('PGHOME') ?? '/home/postgres'
-  const root = path('PGROOT') ?? `${home}/pgdata/pgroot`
-  return { home, root, data: path('PGDATA') ?? `${root}/data`, run: path('RW_DIR') ?? '/run' }
+  const home = variables.path('PGHOME') ?? '/home/postgres'
+  const root = variables.path('PGROOT') ?? `${home}/pgdata/pgroot`
+  return { home, root, data: variables.path('PGDATA') ?? `${root}/data`, run: variables.path('RW_DIR') ?? '/run' }
 }
 
 /** PgBouncer runs if this variable gives it a configuration, which is used unchanged. */
-function readPooler(variables: Variables, { run }: Places): readonly WrittenFile[] {
+function poolerFiles(variables: Variables, { run }: Places): readonly WrittenFile[] {
   const text = variables.text('PGBOUNCER_CONFIGURATION')
   const users = variables.text('PGBOUNCER_AUTHENTICATION') ?? variables.text('PGBOUNCER_AUTH')
   if (text === null) return []
@@ -164,33 +154,4 @@ function readPooler(variables: Variables, { run }: Places): readonly WrittenFile
     { path: `${run}/pgbouncer/pgbouncer.ini`, text: `${text}\n` },
     ...(users === null ? [] : [{ path: `${run}/pgbouncer/userlist.txt`, text: `${users}\n` }]),
   ]
-}
-
-/** Merges as Spilo's users expect: mappings merge by key, a list replaces the whole list, and null leaves what is there. */
-export function merged(base: JsonObject, over: JsonObject): JsonObject {
-  const entries = Object.entries(over).flatMap(([key, value]): [string, Json][] => {
-    const before = base[key]
-    if (value === null && before !== undefined) return []
-    return [[key, isObject(value) && isObject(before) ? merged(before, value) : value]]
-  })
-  return { ...base, ...Object.fromEntries(entries) }
-}
-
-/**
- * Matches the programs of Spilo that this image lacks: WAL-E, and the files in /scripts other than restore_command.sh. An image without WAL-G lacks
- * that script and `wal-g` too. The directory `wal-e.d` does not count. A setting that calls such a program is refused, because an `archive_command`
- * that always fails would fill the volume with WAL.
- */
-const MISSING_PROGRAMS = /(\bwal-e(?!\.d)|(?<![\w.-])\/scripts\/(?!restore_command\.sh)\w[\w.-]*)/
-const MISSING_WITHOUT_WALG = /(\bwal-[eg](?!\.d)|(?<![\w.-])\/scripts\/\w[\w.-]*)/
-
-/** Returns one error for each command or callback in the configuration that matches `missing`. */
-function missingPrograms(value: Json, missing: RegExp, path = ''): readonly string[] {
-  if (isObject(value) || Array.isArray(value))
-    return Object.entries(value).flatMap(([name, inner]) =>
-      missingPrograms(inner, missing, path === '' ? name : `${path}.${name}`),
-    )
-  const found =
-    /(_command|command|post_init|post_bootstrap|callbacks\.\w+)$/.test(path) && missing.exec(textForm(value))
-  return found ? [`SPILO_CONFIGURATION: ${path}: this image has no ${found[1]}; leave the setting out`] : []
 }

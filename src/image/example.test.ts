@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { parseYaml } from '../config/yaml/yaml.ts'
-import { checkedConfiguration } from './password-files.ts'
+import { configurationWithPasswordFiles } from './password-files.ts'
 
 function mappingOf(file: string): JsonObject {
   const parsed = parseYaml(readFileSync(file, 'utf8'))
@@ -47,7 +47,7 @@ test('the services of examples/compose.yaml have valid configurations, passwords
       name,
       textForm(value).replace(/^\/passwords/, volume),
     ])
-    const made = await checkedConfiguration(Object.fromEntries(env), facts)
+    const made = await configurationWithPasswordFiles(Object.fromEntries(env), facts)
     assert.ok(made.kind === 'files', JSON.stringify(made))
     assert.deepEqual(made.notes, [])
     const parsed = parseYaml(made.files[0]?.text ?? '')

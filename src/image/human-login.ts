@@ -1,15 +1,13 @@
 // Configures the container so that people, as opposed to applications, log in to PostgreSQL with an OAuth token instead
 // of a password.
 
-import type { WrittenFile } from './certificates.ts'
-import type { ImageFacts, Places } from './facts.ts'
+import type { Container, ImageFacts, WrittenFile } from './container.ts'
 import type { Variables } from './variables.ts'
 
 export interface HumanLogin {
   /** The group role that a new cluster gets. */
   readonly role: string | null
-  /** These go into pg_hba.conf. */
-  readonly rules: readonly string[]
+  readonly hbaRules: readonly string[]
   readonly parameters: Readonly<Record<string, string>>
   readonly files: readonly WrittenFile[]
   /** Why the login module cannot work. Its pg_hba rule stays, so that no password is accepted in place of a token. Other clients can still log in. */
@@ -31,21 +29,21 @@ export const OWN_PAM_MODULE = 'pam_tokeninfo.so'
  */
 export function readHumanLogin(
   variables: Variables,
-  { facts, places, major }: { readonly facts: ImageFacts; readonly places: Places; readonly major: string },
+  { facts, places, major }: Container,
 ): HumanLogin {
   const pam = readPam(variables, facts)
   // Only one library is accepted. With several validators, PostgreSQL would refuse a pg_hba rule that names none of them, and would not start.
   const validator = variables.matching('OAUTH_VALIDATOR', /^[^\s"'\\#,]+$/, 'one library')
   if (pam === null && validator === null)
-    return { role: variables.text('HUMAN_ROLE'), rules: [], parameters: {}, files: [], problem: null }
+    return { role: variables.text('HUMAN_ROLE'), hbaRules: [], parameters: {}, files: [], problem: null }
   const role = variables.matching('HUMAN_ROLE', /^[\w.-]{1,63}$/, 'the name of a role') ?? DEFAULT_ROLE
   // In pg_hba.conf, `+role` matches every member of that role.
   const rule = `hostssl all +${role} all`
   // /etc/pam.d/postgresql is a link to this file. The account check is pam_permit, because team members have no account in the container.
-  const text = `auth required ${pam?.module}\naccount required pam_permit.so\n`
+  const text = `auth required ${pam?.moduleAndArgs}\naccount required pam_permit.so\n`
   const byPam = {
     role,
-    rules: pam ? [`${rule} pam`] : [],
+    hbaRules: pam ? [`${rule} pam`] : [],
     parameters: {},
     files: pam ? [{ path: `${places.run}/pam-postgresql`, text }] : [],
     problem: pam?.problem ?? null,
@@ -57,15 +55,14 @@ export function readHumanLogin(
   if (Number(major) < OAUTH_SINCE) return byPam
   return {
     ...byPam,
-    rules: [`${rule} oauth issuer="${issuer}" scope="${scope}"`],
+    hbaRules: [`${rule} oauth issuer="${issuer}" scope="${scope}"`],
     parameters: { oauth_validator_libraries: validator },
     problem: facts.validatorErrors?.[major] ?? null,
   }
 }
 
 interface PamLine {
-  /** The module's name is followed by its arguments. */
-  readonly module: string
+  readonly moduleAndArgs: string
   readonly problem: string | null
 }
 
@@ -75,7 +72,7 @@ function readPam(variables: Variables, facts: ImageFacts): PamLine | null {
   if (module === null) return null
   if (module === OWN_PAM_MODULE) return readTokeninfo(variables, facts)
   const options = variables.matching('PAM_OAUTH2', ONE_LINE, ONE_LINE_FORM) ?? ''
-  return { module: `${module} ${options}`, problem: facts.pamError ?? null }
+  return { moduleAndArgs: `${module} ${options}`, problem: facts.pamError ?? null }
 }
 
 /**
@@ -98,8 +95,8 @@ function readTokeninfo(variables: Variables, facts: ImageFacts): PamLine {
     'an absolute path without blanks or quotes',
   )
   if (Buffer.byteLength(options) <= TOKENINFO_MAX_BYTES && ONE_LINE.test(options) && TOKENINFO.test(options))
-    return { module: `${OWN_PAM_MODULE} ${ca === null ? '' : `ca=${ca} `}${options}`, problem: facts.pamError ?? null }
+    return { moduleAndArgs: `${OWN_PAM_MODULE} ${ca === null ? '' : `ca=${ca} `}${options}`, problem: facts.pamError ?? null }
   // The error does not repeat the value, since its URL can have a password.
   const expected = `https://HOST/PATH FIELD [KEY=VALUE]..., in at most ${TOKENINFO_MAX_BYTES} bytes without ", \\ and #`
-  return { module: 'pam_deny.so', problem: `PAM_OAUTH2: expected ${expected}` }
+  return { moduleAndArgs: 'pam_deny.so', problem: `PAM_OAUTH2: expected ${expected}` }
 }

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { machine } from 'node:os'
 import { resolve } from 'node:path'
-import type { ImageFacts } from './facts.ts'
+import type { ImageFacts } from './container.ts'
 import type { Environment } from './variables.ts'
 
 /** Checks the login modules at the start, because PostgreSQL loads them only at a login, and PAM then does not say which file is missing. */

@@ -15,9 +15,9 @@ import { ownAddresses } from '../system/own-addresses.ts'
 import { imageConfiguration } from './configuration.ts'
 import { runJob, runSchedules } from './cron/runner.ts'
 import { type CronJob, parseCrontab } from './cron/table.ts'
-import type { ImageFacts } from './facts.ts'
+import type { ImageFacts } from './container.ts'
 import { loginModuleErrors } from './login-modules.ts'
-import { checkedConfiguration } from './password-files.ts'
+import { configurationWithPasswordFiles } from './password-files.ts'
 import { withoutServiceLinks } from './service-links.ts'
 
 /** The image's build writes its major versions into this file, with the one for new clusters first. */
@@ -35,9 +35,8 @@ const logLine = (line: string): boolean => process.stderr.write(`matriarch image
 /** Writes the configuration files of the member; with the argument `backups`, only those of the backup tool. @returns the exit code */
 async function configure(): Promise<number> {
   const isForBackups = process.argv[2] === 'backups'
-  // `checkedConfiguration` is `imageConfiguration` plus a check of the password files. That check is skipped for `backups`, because new keys must
-  // reach the backup tool even if a password file has become unreadable. `withoutServiceLinks` drops the variables that Kubernetes sets for Services.
-  const generated = await (isForBackups ? imageConfiguration : checkedConfiguration)(
+  // New keys must reach the backup tool even if a password file has become unreadable.
+  const generated = await (isForBackups ? imageConfiguration : configurationWithPasswordFiles)(
     { ...withoutServiceLinks(process.env), ...backupKeys() },
     await gatherFacts(process.env),
   )
@@ -96,7 +95,7 @@ async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
     processors: availableParallelism(),
     majors,
     libraries: Object.fromEntries(majors.map((major) => [major, librariesOf(major)])),
-    restrictingPlugins: majors.filter(hasOutputPluginSetting),
+    majorsRestrictingPlugins: majors.filter(hasOutputPluginSetting),
     hasWalG: existsSync('/usr/lib/matriarch-image/wal-g'),
     pgBackRestMinor: pgBackRestMinor(),
     ...loginModuleErrors(env, majors),
@@ -154,7 +153,7 @@ work.then(
     process.exitCode = code
   },
   (error: unknown) => {
-    process.stderr.write(`matriarch image: ${errorText(error)}\n`)
+    logLine(errorText(error))
     process.exitCode = 1
   },
 )

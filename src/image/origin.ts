@@ -7,30 +7,28 @@ import { epochMs, parseTimestamp } from '../cluster/text/timestamp.ts'
 import { LSN_FORM, RESTORE_POINT_FORM } from '../cluster/wal/recovery-target.ts'
 import { COPY_MARK } from '../pg-tools/copy-mark.ts'
 import { recoveryTime, strictRestoreCommand } from '../pg-tools/recovery-settings.ts'
-import { readArchive } from './backups/archive.ts'
-import { PASS_TIMELINES } from './backups/new-copy.ts'
-import type { Archive, ArchiveRequest, Container } from './backups/place.ts'
-import type { WrittenFile } from './certificates.ts'
+import { readArchive } from './backups/choose-tool.ts'
+import { SKIP_USED_TIMELINES } from './backups/clone-timeline.ts'
+import type { Archive, ArchiveRequest } from './backups/location.ts'
+import type { Container, WrittenFile } from './container.ts'
 import type { Variables } from './variables.ts'
 
 /** Describes where the data of a clone or a standby cluster come from. */
 export interface Origin {
-  /** This and `postgresql` are merged into the configuration's sections of the same names. */
+  /** These three are merged into the sections `bootstrap`, `postgresql` and `bootstrap.dcs`. */
   readonly bootstrap: JsonObject
   readonly postgresql: JsonObject
-  /** This is merged into the first dynamic configuration. */
-  readonly dynamic: JsonObject
+  readonly bootstrapDcs: JsonObject
   /** These files hold the credentials for the source. */
   readonly files: readonly WrittenFile[]
 }
 
-/** Describes this container's own cluster: its name (`scope`), and the backup repository that it archives into, if it has one. */
 interface OwnCluster {
   readonly scope: string
   readonly archive: Archive | null
 }
 
-const EMPTY: Origin = { bootstrap: {}, postgresql: {}, dynamic: {}, files: [] }
+const EMPTY: Origin = { bootstrap: {}, postgresql: {}, bootstrapDcs: {}, files: [] }
 const FETCH_BACKUP_PROGRAM = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/fetch-backup.cjs'
 /**
  * The method that creates the members of a standby cluster from an archive. It keeps Spilo's name, which migrated standby clusters have in their
@@ -83,15 +81,14 @@ function cloneFromBackup(variables: Variables, container: Container, own: OwnClu
     variables.problems.push('CLONE_METHOD: no variable says where the backups are, such as CLONE_WAL_S3_BUCKET')
     return EMPTY
   }
-  const { words, settings } = readTarget(variables, container.facts.nowMs)
+  const { args, settings } = readTarget(variables, container.facts.nowMs)
   const ownArchiveArguments = own.archive
     ? [`--own-tool=${own.archive.tool}`, ...own.archive.command.map((word) => `--own-command=${word}`)]
     : []
-  // `PASS_TIMELINES` makes the promotion skip the timeline numbers that the archives already have. The strict command makes recovery fail on an error
-  // of the repository, which PostgreSQL would otherwise take for the end of the WAL.
-  const restore = PASS_TIMELINES + strictRestoreCommand(archive.tool, archive.command, request.scope)
+  // The strict command makes recovery fail on an error of the repository, which PostgreSQL would otherwise take for the end of the WAL.
+  const restore = SKIP_USED_TIMELINES + strictRestoreCommand(archive.tool, archive.command, request.scope)
   const method = {
-    command: fetchCommand(archive, request, [`--clone=${own.scope}`, ...ownArchiveArguments, ...words]),
+    command: fetchCommand(archive, request, [`--clone=${own.scope}`, ...ownArchiveArguments, ...args]),
     no_params: true,
     recovery_conf: { restore_command: restore, ...settings },
   }
@@ -102,7 +99,7 @@ function cloneFromBackup(variables: Variables, container: Container, own: OwnClu
 function readTarget(
   variables: Variables,
   nowMs: number,
-): { readonly words: readonly string[]; readonly settings: JsonObject } {
+): { readonly args: readonly string[]; readonly settings: JsonObject } {
   const timeline = variables.matching(
     'CLONE_TARGET_TIMELINE',
     /^(latest|current|[1-9]\d{0,8})$/,
@@ -123,16 +120,16 @@ function readTarget(
   const timelineArguments = timeline === null ? [] : [`--timeline=${timeline}`]
   const backupChoice = [...(name === null ? [] : [`--name=${name}`]), ...timelineArguments]
   if (lsn !== null)
-    return { words: [`--lsn=${lsn}`, ...backupChoice], settings: { ...settings, recovery_target_lsn: lsn } }
+    return { args: [`--lsn=${lsn}`, ...backupChoice], settings: { ...settings, recovery_target_lsn: lsn } }
   if (restorePoint !== null)
     return {
-      words: [`'--point=${restorePoint}'`, ...backupChoice],
+      args: [`'--point=${restorePoint}'`, ...backupChoice],
       settings: { ...settings, recovery_target_name: restorePoint },
     }
   // A backup's name without a target means the state at the end of that backup.
   if (name !== null) {
     return {
-      words: [`--name=${name}`],
+      args: [`--name=${name}`],
       settings: { ...settings, recovery_target: 'immediate', recovery_target_timeline: 'current' },
     }
   }
@@ -141,18 +138,18 @@ function readTarget(
   if (time !== null && atMs === null)
     variables.reportInvalid('CLONE_TARGET_TIME', 'a time with its zone, such as 2026-12-17 17:21:30+00')
   // No time, or a time in the future, means the latest state.
-  if (atMs === null || atMs > nowMs) return { words: [], settings }
+  if (atMs === null || atMs > nowMs) return { args: [], settings }
   return {
-    words: [`--before=${new Date(atMs).toISOString()}`, ...timelineArguments],
+    args: [`--before=${new Date(atMs).toISOString()}`, ...timelineArguments],
     settings: { ...settings, recovery_target_time: recoveryTime(atMs) },
   }
 }
 
-/** The command line that restores a backup into the data directory. `words` are further options, and the words after `--` start the backup tool. */
+/** The command line that restores a backup into the data directory. The words after `--` start the backup tool. */
 function fetchCommand(
   { tool, command }: Archive,
   { scope, major, places }: ArchiveRequest,
-  words: readonly string[],
+  args: readonly string[],
 ): string {
   return [
     FETCH_BACKUP_PROGRAM,
@@ -160,7 +157,7 @@ function fetchCommand(
     `--scope=${scope}`,
     `--major=${major}`,
     `--into=${places.data}`,
-    ...words,
+    ...args,
     '--',
     ...command,
   ].join(' ')
@@ -180,12 +177,12 @@ function standbyCluster(variables: Variables, container: Container, own: OwnClus
     scope: variables.word('STANDBY_SCOPE') ?? own.scope,
   }
   const archive = readArchive(variables, request)
-  if (archive === null) return server ? { ...EMPTY, dynamic: { standby_cluster: server } } : EMPTY
+  if (archive === null) return server ? { ...EMPTY, bootstrapDcs: { standby_cluster: server } } : EMPTY
   const methods = server ? [STANDBY_METHOD, 'basebackup'] : [STANDBY_METHOD]
   return {
     bootstrap: {},
     postgresql: { [STANDBY_METHOD]: { command: fetchCommand(archive, request, []), no_params: true, no_leader: true } },
-    dynamic: {
+    bootstrapDcs: {
       standby_cluster: { ...server, restore_command: archive.restoreCommand, create_replica_methods: methods },
     },
     files: archive.files,

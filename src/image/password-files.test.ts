@@ -9,8 +9,8 @@ import { withSecrets } from '../config/secret-files.ts'
 import { unknownKeys } from '../config/validation/unknown-keys.ts'
 import { isSecretOf } from '../postgres/bootstrap/scram.ts'
 import type { ImageConfiguration } from './configuration.ts'
-import type { ImageFacts } from './facts.ts'
-import { checkedConfiguration } from './password-files.ts'
+import type { ImageFacts } from './container.ts'
+import { configurationWithPasswordFiles } from './password-files.ts'
 import type { Environment } from './variables.ts'
 
 const FACTS: ImageFacts = {
@@ -35,13 +35,13 @@ function file(name: string, text: string): string {
 }
 
 async function accepted(env: Environment, facts = FACTS): Promise<Extract<ImageConfiguration, { kind: 'files' }>> {
-  const made = await checkedConfiguration(env, facts)
+  const made = await configurationWithPasswordFiles(env, facts)
   assert.equal(made.kind, 'files', JSON.stringify(made))
   return made
 }
 
 async function refusal(env: Environment): Promise<string> {
-  const made = await checkedConfiguration(env, FACTS)
+  const made = await configurationWithPasswordFiles(env, FACTS)
   assert.equal(made.kind, 'refused')
   return made.problems.join('\n')
 }

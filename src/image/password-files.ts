@@ -9,7 +9,7 @@ import { isPublishedPassword } from '../config/published-passwords.ts'
 import { readSecrets } from '../config/secret-files.ts'
 import type { Finding } from '../config/sections/section.ts'
 import { type ImageConfiguration, imageConfiguration } from './configuration.ts'
-import type { ImageFacts } from './facts.ts'
+import type { ImageFacts } from './container.ts'
 import type { Environment } from './variables.ts'
 
 const ADMIN = 'PGPASSWORD_ADMIN'
@@ -27,7 +27,7 @@ const KMS_PREFIX = 'aws:kms:'
 const NOT_DECRYPTED = `begins with ${KMS_PREFIX}, but the image decrypts nothing, so that text is the password. Decrypt it into a file: docs/image.md#passwords-in-files`
 
 /** Works like `imageConfiguration`, and also refuses a password that cannot be read, and warns of one that is still encrypted. */
-export async function checkedConfiguration(env: Environment, facts: ImageFacts): Promise<ImageConfiguration> {
+export async function configurationWithPasswordFiles(env: Environment, facts: ImageFacts): Promise<ImageConfiguration> {
   // The agent has no setting for the admin role's password. So it is wrapped in a one-key document, which the agent's `readSecrets` can resolve.
   const adminFile = env[`${ADMIN}_FILE`]
   const adminDocument = { [ADMIN]: env[ADMIN] ?? '', ...(adminFile ? { [`${ADMIN}_file`]: adminFile } : {}) }

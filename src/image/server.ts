@@ -2,10 +2,10 @@
  * Chooses the major version that a container runs, and builds the `postgresql` section of its agent's configuration from the container's variables.
  */
 import { joinHostPort } from '../cluster/text/host-port.ts'
-import { isObject, type JsonObject } from '../cluster/text/json.ts'
-import { textForm } from '../cluster/text/values.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
+import { textAt } from '../config/document-path.ts'
 import type { Certificates } from './certificates.ts'
-import type { ImageFacts, Places } from './facts.ts'
+import type { Container, ImageFacts } from './container.ts'
 import type { HumanLogin } from './human-login.ts'
 import type { Users } from './users.ts'
 import type { Variables } from './variables.ts'
@@ -38,19 +38,16 @@ export function chosenMajor(variables: Variables, facts: ImageFacts, userConfig:
       )
     return facts.dataMajor
   }
-  const postgresql = userConfig['postgresql']
-  const binDirMatch =
-    isObject(postgresql) && /^\/usr\/lib\/postgresql\/(\d+)\/bin\/?$/.exec(textForm(postgresql['bin_dir']))
-  const major = binDirMatch ? (binDirMatch[1] ?? newest) : (asked ?? newest)
+  const ofBinDir = /^\/usr\/lib\/postgresql\/(\d+)\/bin\/?$/.exec(textAt(userConfig, ['postgresql', 'bin_dir']))?.[1]
+  const major = ofBinDir ?? asked ?? newest
   if (facts.majors.includes(major)) return major
-  if (binDirMatch)
+  if (ofBinDir)
     variables.problems.push(`SPILO_CONFIGURATION: postgresql.bin_dir: this image has ${facts.majors.join(', ')}`)
   else variables.reportInvalid('PGVERSION', `one of the versions in this image (${facts.majors.join(', ')})`)
   return newest
 }
 
 export interface ServerRequest {
-  readonly major: string
   readonly users: Users
   readonly certificates: Certificates
   /** The parameters and pg_hba rules that let people log in with a token. */
@@ -60,18 +57,17 @@ export interface ServerRequest {
 
 export function serverSection(
   variables: Variables,
-  facts: ImageFacts,
-  places: Places,
-  { major, users, certificates, login, archiveCommand }: ServerRequest,
+  { facts, places, major }: Container,
+  { users, certificates, login, archiveCommand }: ServerRequest,
 ): JsonObject {
   const port = variables.integer('PGPORT', [1, 65535]) ?? 5432
 
   const isInKubernetes = variables.text('KUBERNETES_SERVICE_HOST') !== null
   const libraries = PRELOADED.filter((name) => facts.libraries[major]?.includes(name))
-  const restrictsPlugins = facts.restrictingPlugins?.includes(major) ?? false
+  const restrictsPlugins = facts.majorsRestrictingPlugins?.includes(major) ?? false
   const plugins = ADDED_PLUGINS.filter((name) => restrictsPlugins && facts.libraries[major]?.includes(name))
   const { caFile, crlFile } = certificates
-  const walDir = variables.matching('PGWAL', /^\/[\w./@+-]+$/, 'a path that begins with /, without blanks or quotes')
+  const walDir = variables.path('PGWAL')
   return {
     listen: `*:${port}`,
     connect_address: variables.text('PG_CONNECT_ADDRESS') ?? joinHostPort(facts.address, String(port)),
@@ -111,7 +107,7 @@ export function serverSection(
       ...login.parameters,
     },
     // The token rules precede those for localhost, where connections through `kubectl port-forward` come from.
-    pg_hba: [...login.rules, ...accessRules(users.replication.username, variables.text('ALLOW_NOSSL') !== null)],
+    pg_hba: [...login.hbaRules, ...accessRules(users.replication.username, variables.text('ALLOW_NOSSL') !== null)],
   }
 }
 

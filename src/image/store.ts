@@ -1,10 +1,10 @@
 // Chooses the DCS from the container's environment variables, which have the names that Spilo uses, and builds that
 // section of the agent's configuration.
 
-import { isObject, type JsonObject } from '../cluster/text/json.ts'
+import { type JsonObject, sectionOf } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { addConditional, readEnvironment } from '../config/environment.ts'
-import type { ImageFacts, Places } from './facts.ts'
+import type { ImageFacts, Places } from './container.ts'
 import type { Variables } from './variables.ts'
 
 /** The first DCS in this list whose variables name an address is used. `raft` is built in. */
@@ -32,7 +32,7 @@ export function storeSection(variables: Variables, facts: ImageFacts, places: Pl
   if (isWanted)
     variables.reportInvalid('DCS_ENABLE_KUBERNETES_API', 'to run in Kubernetes, which sets KUBERNETES_SERVICE_HOST')
   for (const name of STORES) {
-    const section = sectionOf(name, variables)
+    const section = readSection(name, variables)
     if (!ADDRESSES.some((key) => section[key] !== undefined)) continue
     return { [name]: name === 'raft' ? raft(section, facts, places) : section }
   }
@@ -40,7 +40,7 @@ export function storeSection(variables: Variables, facts: ImageFacts, places: Pl
 }
 
 /** `ETCD3_HOSTS` is read as the agent reads `PATRONI_ETCD3_HOSTS`. */
-function sectionOf(name: string, variables: Variables): JsonObject {
+function readSection(name: string, variables: Variables): JsonObject {
   const prefix = `${name.toUpperCase()}_`
   const asAgentVariables = Object.entries(variables.beginningWith(prefix)).map(([key, value]) => [
     `PATRONI_${prefix}${key === 'DISCOVERY_DOMAIN' ? 'SRV' : key}`,
@@ -48,15 +48,14 @@ function sectionOf(name: string, variables: Variables): JsonObject {
   ])
   const read = readEnvironment(Object.fromEntries(asAgentVariables))
   variables.problems.push(...read.warnings.map((warning) => warning.replace('PATRONI_', '')))
-  const section = addConditional({ [name]: {}, ...read.document }, read.conditional)[name]
-  return isObject(section) ? section : {}
+  return sectionOf(addConditional({ [name]: {}, ...read.document }, read.conditional), name)
 }
 
 function kubernetes(variables: Variables, facts: ImageFacts): JsonObject {
   const usesEndpoints = variables.text('KUBERNETES_USE_CONFIGMAPS') === null
   const endpoints = { use_endpoints: true, pod_ip: facts.address, ports: [{ port: 5432, name: 'postgresql' }] }
   const namespace = variables.text('POD_NAMESPACE') ?? 'default'
-  return { ...KUBERNETES, namespace, ...(usesEndpoints ? endpoints : {}), ...sectionOf('kubernetes', variables) }
+  return { ...KUBERNETES, namespace, ...(usesEndpoints ? endpoints : {}), ...readSection('kubernetes', variables) }
 }
 
 /**

@@ -3,7 +3,7 @@
  * configuration that the user has supplied (`userConfig`) may name the first two instead.
  */
 import type { JsonObject } from '../cluster/text/json.ts'
-import { isObject } from '../cluster/text/json.ts'
+import { sectionAt } from '../config/document-path.ts'
 import type { Variables } from './variables.ts'
 
 /** An entry of `postgresql.authentication`, with `password` or `password_file`. */
@@ -23,9 +23,10 @@ const SPILO_PASSWORDS = { SUPERUSER: 'zalando', STANDBY: 'standby' }
 
 export function readUsers(variables: Variables, userConfig: JsonObject): Users {
   const password = variables.text('PGPASSWORD_ADMIN')
+  const configured = (user: string): JsonObject => sectionAt(userConfig, ['postgresql', 'authentication', user])
   return {
-    superuser: readUser(variables, 'SUPERUSER', 'postgres', configured(userConfig, 'superuser')),
-    replication: readUser(variables, 'STANDBY', 'standby', configured(userConfig, 'replication')),
+    superuser: readUser(variables, 'SUPERUSER', 'postgres', configured('superuser')),
+    replication: readUser(variables, 'STANDBY', 'standby', configured('replication')),
     admin: password === null ? null : { username: variables.word('PGUSER_ADMIN') ?? 'admin', password },
   }
 }
@@ -42,7 +43,7 @@ export function passwordKeys(variables: Variables, name: string): JsonObject {
 function readUser(
   variables: Variables,
   name: keyof typeof SPILO_PASSWORDS,
-  otherwise: string,
+  defaultName: string,
   given: JsonObject,
 ): User {
   const variable = `PGPASSWORD_${name}`
@@ -52,14 +53,5 @@ function readUser(
       `${variable}: is not set, nor is ${variable}_FILE; all members need the same password; Spilo's default was '${SPILO_PASSWORDS[name]}'`,
     )
   const username = variables.word(`PGUSER_${name}`) ?? given['username']
-  return { username: typeof username === 'string' ? username : otherwise, ...keys }
-}
-
-/** Reads a user's entry from `postgresql.authentication` of the user-supplied configuration. */
-function configured(userConfig: JsonObject, role: string): JsonObject {
-  const found = ['postgresql', 'authentication', role].reduce<JsonObject>((inner, key) => {
-    const next = inner[key]
-    return isObject(next) ? next : {}
-  }, userConfig)
-  return found
+  return { username: typeof username === 'string' ? username : defaultName, ...keys }
 }

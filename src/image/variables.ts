@@ -42,10 +42,15 @@ export class Variables {
     return this.matching(name, /^[^\s"'\\#]+$/, 'no blanks, no quotes and no #')
   }
 
+  /** The form is restricted, because paths become part of shell commands. */
+  path(name: string): string | null {
+    return this.matching(name, /^\/[\w./@+-]+$/, 'a path that begins with /, without blanks or quotes')
+  }
+
   /** Any value but `false`, `off`, `no` and `0` means true. */
-  flag(name: string, otherwise = false): boolean {
+  flag(name: string, fallback = false): boolean {
     const text = this.text(name)
-    return text === null ? otherwise : !/^(false|off|no|0)$/i.test(text.trim())
+    return text === null ? fallback : !/^(false|off|no|0)$/i.test(text.trim())
   }
 
   integer(name: string, [least, most]: readonly [number, number]): number | null {
@@ -73,10 +78,7 @@ export class Variables {
 
   /** @returns the variables that match `pattern` and that the image has not read */
   unread(pattern: RegExp): readonly string[] {
-    const isSet = ([, value]: [string, string | undefined]): boolean => value !== undefined && value !== ''
-    const names = Object.entries(this.#env)
-      .filter(isSet)
-      .map(([name]) => name)
+    const names = Object.keys(this.#env).filter((name) => this.#env[name])
     return names.filter((name) => pattern.test(name) && !this.#readNames.has(name)).sort()
   }
 

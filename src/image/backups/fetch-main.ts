@@ -9,11 +9,14 @@ import { parseBackupTool } from '../../cluster/settings/backup-plan.ts'
 import { whyNotEnoughSpace } from '../../pg-tools/copy.ts'
 import { readArchived } from '../../pg-tools/read-archived.ts'
 import { strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
-import { fillAtomically } from './fill-at-once.ts'
-import { backupOnTargetTimeline, whyTimelineIsAmbiguous } from './forks.ts'
-import { markRestoredAsClone } from './new-copy.ts'
+import { fillAtomically } from './fill-atomically.ts'
+import { backupOnTargetTimeline, whyTimelineIsAmbiguous } from './target-timeline.ts'
+import { markRestoredAsClone } from './clone-timeline.ts'
 
 const TEXT = { type: 'string', default: '' } as const
+const SOURCE_OPTIONS = { tool: TEXT, scope: TEXT, major: TEXT, into: TEXT }
+const TARGET_OPTIONS = { name: TEXT, point: TEXT, lsn: TEXT, before: TEXT, timeline: TEXT }
+const CLONE_OPTIONS = { clone: TEXT, 'own-tool': TEXT, 'own-command': { type: 'string', multiple: true } } as const
 
 /**
  * Restores another cluster's backup into the empty data directory, for a clone or a standby cluster. The agent starts this program with the
@@ -21,10 +24,8 @@ const TEXT = { type: 'string', default: '' } as const
  * @returns the reason for a failure, or `null` on success
  */
 async function fetchBackup(signal: AbortSignal): Promise<string | null> {
-  const options = { tool: TEXT, scope: TEXT, major: TEXT, into: TEXT, before: TEXT, name: TEXT, timeline: TEXT }
-  const cloneOptions = { clone: TEXT, 'own-tool': TEXT, 'own-command': { type: 'string', multiple: true } } as const
   const { values, positionals: command } = parseArgs({
-    options: { ...options, ...cloneOptions, lsn: TEXT, point: TEXT },
+    options: { ...SOURCE_OPTIONS, ...TARGET_OPTIONS, ...CLONE_OPTIONS },
     allowPositionals: true,
   })
   const ownTool = parseBackupTool(values['own-tool'])

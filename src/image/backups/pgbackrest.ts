@@ -7,7 +7,7 @@ import { ARCHIVE_PUSH_SECTION, archivePushOptions } from '../../backup/core/arch
 import { restoreProcesses, sectionText } from '../../backup/core/storage.ts'
 import { isStanza } from '../../cluster/settings/backup-plan.ts'
 import type { Variables } from '../variables.ts'
-import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './place.ts'
+import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './location.ts'
 
 /** These options have the names that pgBackRest's configuration file uses. */
 type RepositoryOptions = Readonly<Record<string, string>>
@@ -16,14 +16,13 @@ const FILES = { '': 'pgbackrest.conf', CLONE_: 'pgbackrest-clone.conf', STANDBY_
 
 /** @returns `null` if no variable names a repository */
 export function pgBackRestArchive(variables: Variables, request: ArchiveRequest): Archive | null {
-  const { prefix, scope, facts, places, kept } = request
+  const { prefix, scope, facts, places, fullBackupsKept } = request
   const repository = readRepository(variables, request)
   if (repository === null) return null
   if (!isStanza(scope))
     variables.reportInvalid(`${prefix}SCOPE`, 'letters, digits, `.`, `_` and `-`, as pgBackRest wants it for backups')
   const options = {
-    // `kept` is the number of full backups to keep. It is set only for the repository into which this cluster makes its backups.
-    ...(kept ? { 'repo1-retention-full': String(kept) } : {}),
+    ...(fullBackupsKept ? { 'repo1-retention-full': String(fullBackupsKept) } : {}),
     'compress-type': 'zst',
     'process-max': String(Math.min(facts.processors, 4)),
     'start-fast': 'y',
@@ -66,15 +65,8 @@ function readRepository(variables: Variables, request: ArchiveRequest): Reposito
   )
   const spiloOptions = storageOptions(variables, request)
   if (spiloOptions === null && nativeOptions.length === 0) return null
-  const options = {
-    ...spiloOptions,
-    ...encryption(
-      variables,
-      prefix,
-      nativeOptions.some(([name]) => name === 'repo1-cipher-pass'),
-    ),
-  }
-  const all = { ...options, ...Object.fromEntries(nativeOptions) }
+  const hasCipherPass = nativeOptions.some(([name]) => name === 'repo1-cipher-pass')
+  const all = { ...spiloOptions, ...encryption(variables, prefix, hasCipherPass), ...Object.fromEntries(nativeOptions) }
   for (const [name, value] of Object.entries(all))
     if (/[\r\n]/.test(name + value))
       variables.problems.push(
@@ -99,21 +91,21 @@ function storageOptions(variables: Variables, request: ArchiveRequest): Reposito
 
 function s3(variables: Variables, { prefix, facts }: ArchiveRequest, bucket: string): RepositoryOptions {
   const read = (name: string): string | null => variables.text(prefix + name)
-  const given = read('AWS_ENDPOINT') ?? read('WALE_S3_ENDPOINT')
+  const endpoint = read('AWS_ENDPOINT') ?? read('WALE_S3_ENDPOINT')
   // Spilo's `WALE_S3_ENDPOINT` may have a scheme such as `https+path`, whose suffix is ignored.
-  const [, protocol, host, port] = /^(https?)(?:\+\w+)?:\/\/([^/:]+)(?::(\d+))?\/*$/.exec(given ?? '') ?? []
-  if (given !== null && protocol === undefined)
+  const [, protocol, host, port] = /^(https?)(?:\+\w+)?:\/\/([^/:]+)(?::(\d+))?\/*$/.exec(endpoint ?? '') ?? []
+  if (endpoint !== null && protocol === undefined)
     variables.problems.push(`${prefix}AWS_ENDPOINT: expected https://HOST or https://HOST:PORT`)
   if (protocol === 'http' && !hasPgBackRest258(facts))
     variables.problems.push(`${prefix}AWS_ENDPOINT: expected https://HOST or https://HOST:PORT: plain HTTP ${TOO_OLD}`)
   const region = readRegion(variables, prefix, bucket)
-  if (region === null && given === null)
+  if (region === null && endpoint === null)
     variables.problems.push(`${prefix}AWS_REGION: is not set, and the name of the bucket ${bucket} does not say it`)
   const [key, secret] = [read('AWS_ACCESS_KEY_ID'), read('AWS_SECRET_ACCESS_KEY')]
   const hasRole = read('AWS_ROLE_ARN') !== null && read('AWS_WEB_IDENTITY_TOKEN_FILE') !== null
   // EKS sets this variable for the whole pod, so it has no `CLONE_` or `STANDBY_` prefix.
   const hasPodIdentity = hasPgBackRest258(facts) && variables.text('AWS_CONTAINER_CREDENTIALS_FULL_URI') !== null
-  const isByPath = given !== null || variables.flag(`${prefix}AWS_S3_FORCE_PATH_STYLE`)
+  const isByPath = endpoint !== null || variables.flag(`${prefix}AWS_S3_FORCE_PATH_STYLE`)
   const [kms, authority] = [read('WALG_S3_SSE_KMS_ID'), read('WALG_S3_CA_CERT_FILE')]
   return {
     'repo1-type': 's3',

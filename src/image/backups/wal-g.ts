@@ -3,7 +3,7 @@
  * the cluster's own (empty), the one to clone (`CLONE_`), or the one that a standby cluster reads (`STANDBY_`).
  */
 import type { Variables } from '../variables.ts'
-import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './place.ts'
+import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './location.ts'
 
 type Settings = Readonly<Record<string, string>>
 
@@ -15,7 +15,7 @@ const PASSED =
  */
 const NOT_PASSED =
   /^(WALG_(BACKUP_FROM_REPLICA|BACKUP_COMPRESSION_METHOD|DISABLE_S3_SSE|[A-Z3]+_PREFIX)|AWS_INSTANCE_PROFILE)$/
-const PREFIXES = { s3: 'WALG_S3_PREFIX', gs: 'WALG_GS_PREFIX', azure: 'WALG_AZ_PREFIX' } as const
+const URL_SETTINGS = { s3: 'WALG_S3_PREFIX', gs: 'WALG_GS_PREFIX', azure: 'WALG_AZ_PREFIX' } as const
 /** The folders have Spilo's names, because commands in the dynamic configuration of migrated clusters refer to them. */
 const FOLDERS = { '': 'env', CLONE_: 'env-clone', STANDBY_: 'env-standby' } as const
 /** In a repository's URL this stands for the major version. */
@@ -35,7 +35,7 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
   const url = repository.url.replaceAll(MAJOR, major)
   // The wrapper script packaging/image/wal-g reads these two variables to choose the archive that belongs to the major version of the data.
   const byVersion = {
-    MATRIARCH_WALG_PLACE: `${repository.name}=${repository.url}`,
+    MATRIARCH_WALG_PLACE: `${repository.urlSetting}=${repository.url}`,
     MATRIARCH_WALG_VERSION_FILE: `${places.data}/PG_VERSION`,
   }
   const settings: Settings = {
@@ -45,7 +45,7 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
     WALG_PREVENT_WAL_OVERWRITE: 'true',
     ...repository.defaults,
     ...variables.beginningWith(prefix, (name) => PASSED.test(name) && !NOT_PASSED.test(name)),
-    [repository.name]: url,
+    [repository.urlSetting]: url,
     ...(prefix === '' && url !== repository.url ? byVersion : {}),
   }
   const folder = `${places.run}/etc/wal-e.d/${FOLDERS[prefix]}`
@@ -64,8 +64,7 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
 }
 
 interface Repository {
-  /** The name of the WAL-G setting whose value is `url`. */
-  readonly name: string
+  readonly urlSetting: string
   readonly url: string
   /** Settings that the user's own variables override. */
   readonly defaults: Settings
@@ -75,15 +74,14 @@ function readRepository(variables: Variables, request: ArchiveRequest): Reposito
   const { prefix } = request
   const bucket = readBucket(variables, request)
   if (bucket) {
-    const { kind, name, path, isDerived } = bucket
-    // `isDerived` means that the variables name only the bucket, so the path follows Spilo's layout.
-    const url = `${kind}://${name}${path}${isDerived ? `/wal/${MAJOR}` : ''}`
-    return { name: PREFIXES[kind], url, defaults: kind === 's3' ? s3Defaults(variables, prefix, name) : {} }
+    const { kind, name, path, hasDefaultPath } = bucket
+    const url = `${kind}://${name}${path}${hasDefaultPath ? `/wal/${MAJOR}` : ''}`
+    return { urlSetting: URL_SETTINGS[kind], url, defaults: kind === 's3' ? s3Defaults(variables, prefix, name) : {} }
   }
   const sshUrl = variables.matching(`${prefix}WALG_SSH_PREFIX`, /^ssh:\/\/.+$/, 'ssh://HOST/PATH')
-  if (sshUrl !== null) return { name: 'WALG_SSH_PREFIX', url: sshUrl, defaults: {} }
+  if (sshUrl !== null) return { urlSetting: 'WALG_SSH_PREFIX', url: sshUrl, defaults: {} }
   const folder = readFolder(variables, request)
-  return folder === null ? null : { name: 'WALG_FILE_PREFIX', url: folder, defaults: {} }
+  return folder === null ? null : { urlSetting: 'WALG_FILE_PREFIX', url: folder, defaults: {} }
 }
 
 /** The endpoint of another S3 provider, or else Amazon's region and its server-side encryption, unless that is turned off. */

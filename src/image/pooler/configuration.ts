@@ -3,7 +3,7 @@
  * it.
  */
 import { isObject, parseJson } from '../../cluster/text/json.ts'
-import type { WrittenFile } from '../certificates.ts'
+import type { WrittenFile } from '../container.ts'
 import { type Environment, Variables } from '../variables.ts'
 
 export const FOLDER = '/run/pooler'
@@ -32,19 +32,18 @@ const AUTH_QUERY =
   'SELECT usename, passwd FROM pg_catalog.pg_shadow WHERE usename OPERATOR(pg_catalog.=) $1::pg_catalog.text ' +
   'AND (valuntil IS NULL OR valuntil OPERATOR(pg_catalog.>) pg_catalog.now())'
 
-/** Builds the files of PgBouncer and its router from the variables that the operator gives a pooler pod. `minor` is 18 for PgBouncer 1.18. */
+/** Builds the files of PgBouncer and its router from the variables that the operator gives a pooler pod. */
 export function poolerConfiguration(
   env: Environment,
-  { hostName, minor }: { hostName: string; minor: number },
+  { hostName, pgBouncerMinor }: { hostName: string; pgBouncerMinor: number },
 ): PoolerConfiguration {
   const variables = new Variables(env)
-  // Reads a mandatory variable. A missing or malformed one is added to `variables.problems`.
-  const text = (name: string, form = /^.+$/): string => {
+  const required = (name: string, form = /^.+$/): string => {
     const value = variables.text(name) ?? ''
     if (!form.test(value)) variables.problems.push(`${name}: expected one line of text`)
     return value
   }
-  const [user, certificate] = [text('POOLER_USER'), text('SSL_CERTIFICATE_FILE')]
+  const [user, certificate] = [required('POOLER_USER'), required('SSL_CERTIFICATE_FILE')]
   const connections = variables.integer('POOLER_MAX_DB_CONNECTIONS', [1, 1_000_000]) ?? 30
   const serverCaFile = variables.word('POOLER_SERVER_CA_FILE')
   const settings = {
@@ -59,14 +58,14 @@ export function poolerConfiguration(
     stats_users: user,
     client_tls_sslmode: 'require',
     client_tls_cert_file: certificate,
-    client_tls_key_file: text('SSL_PRIVATE_KEY_FILE'),
+    client_tls_key_file: required('SSL_PRIVATE_KEY_FILE'),
     server_tls_sslmode: serverCaFile === null ? 'require' : 'verify-ca',
     ...(serverCaFile === null ? {} : { server_tls_ca_file: serverCaFile }),
-    pool_mode: text('POOLER_MODE'),
+    pool_mode: required('POOLER_MODE'),
     max_client_conn: 10_000,
     max_db_connections: connections,
     default_pool_size: Math.ceil(connections / 2),
-    ...(minor >= PREPARES_SINCE ? { max_prepared_statements: 200 } : {}),
+    ...(pgBouncerMinor >= PREPARES_SINCE ? { max_prepared_statements: 200 } : {}),
     ignore_startup_parameters: 'extra_float_digits,options',
     log_connections: 0,
     log_disconnections: 0,
@@ -79,28 +78,28 @@ export function poolerConfiguration(
   }
   const restCaFile = variables.word('POOLER_MEMBERS_CA_FILE')
   const route = {
-    discover: text('POOLER_MEMBERS'),
+    discover: required('POOLER_MEMBERS'),
     ...(restCaFile === null ? {} : { tls: { ca: restCaFile } }),
     credentials: {
       username: 'router',
       // Any text is accepted here, as on the members. A password that members accept and poolers refuse would keep every pooler from starting, and
       // could then not be changed any more.
-      password: text('RESTAPI_ROUTER_PASSWORD', /./s),
+      password: required('RESTAPI_ROUTER_PASSWORD', /./s),
       next_passwords: parseJson(variables.text('RESTAPI_ROUTER_NEXT_PASSWORDS') ?? '[]'),
     },
     pgbouncer: {
       sockets: [`${FOLDER}/.s.PGSQL.${PORT}`],
       include: FILES.databases,
       // In a replica pooler every database (`*`) is one for readers, which the router points at a replica.
-      ...(text('POOLER_ROLE') === 'replica' ? { readers: { '*': null } } : {}),
+      ...(required('POOLER_ROLE') === 'replica' ? { readers: { '*': null } } : {}),
     },
   }
   const lines = Object.entries(settings).map(([key, value]) => `${key} = ${value}\n`)
   const files = [
     // The file of databases is included last, because PgBouncer gives each database the `auth_user` that it has read up to that line.
     { path: FILES.pgbouncer, text: `[pgbouncer]\n${lines.join('')}%include ${FILES.databases}\n` },
-    { path: FILES.users, text: `${quoted(user)} ${quoted(text('POOLER_PASSWORD'))}\n` },
-    { path: FILES.router, text: JSON.stringify({ name: hostName, clusters: { [text('SCOPE')]: route } }) },
+    { path: FILES.users, text: `${quoted(user)} ${quoted(required('POOLER_PASSWORD'))}\n` },
+    { path: FILES.router, text: JSON.stringify({ name: hostName, clusters: { [required('SCOPE')]: route } }) },
   ]
   const { problems } = variables
   const tlsFiles = serverCaFile === null ? [certificate] : [certificate, serverCaFile]

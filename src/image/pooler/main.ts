@@ -29,17 +29,17 @@ const say = (line: string): boolean => process.stderr.write(`matriarch pooler: $
 async function runPod(): Promise<number> {
   const end = new AbortController()
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())
-  const minor = Number(/ 1\.(\d+)/.exec(execFileSync('pgbouncer', ['--version'], { encoding: 'utf8' }))?.[1])
-  const made = poolerConfiguration(process.env, { hostName: hostname(), minor })
-  if (made.kind === 'refused') {
-    for (const problem of made.problems) say(problem)
+  const pgBouncerMinor = Number(/ 1\.(\d+)/.exec(execFileSync('pgbouncer', ['--version'], { encoding: 'utf8' }))?.[1])
+  const generated = poolerConfiguration(process.env, { hostName: hostname(), pgBouncerMinor })
+  if (generated.kind === 'refused') {
+    for (const problem of generated.problems) say(problem)
     return EXIT_BAD_CONFIG
   }
   // An earlier container of this pod may have left the address of an old primary.
   await rm(FOLDER, { recursive: true, force: true })
   await mkdir(FOLDER, { mode: 0o700 })
-  for (const { path, text } of made.files) await putFile(path, text, 0o600)
-  return Promise.race([superviseRouter(end.signal), runPgBouncer(made.tlsFiles, end.signal)])
+  for (const { path, text } of generated.files) await putFile(path, text, 0o600)
+  return Promise.race([superviseRouter(end.signal), runPgBouncer(generated.tlsFiles, end.signal)])
 }
 
 /**

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { fillAtomically } from './fill-at-once.ts'
+import { fillAtomically } from './fill-atomically.ts'
 
 test('fetching a backup leaves the data directory either complete or empty, and removes what an earlier attempt left behind', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'matriarch-fill-'))

@@ -12,7 +12,7 @@ export interface ImageFacts {
   /** Lists the shared libraries of each major version, such as `pg_cron`. */
   readonly libraries: Readonly<Record<string, readonly string[]>>
   /** The versions whose minor release has the parameter `output_plugin_libraries`. */
-  readonly restrictingPlugins?: readonly string[]
+  readonly majorsRestrictingPlugins?: readonly string[]
   /** The major version of the data on the volume, or `null` if there are none. */
   readonly dataMajor: string | null
   /** An image can be built without WAL-G. */
@@ -32,4 +32,17 @@ export interface Places {
   readonly root: string
   readonly data: string
   readonly run: string
+}
+
+export interface Container {
+  readonly facts: ImageFacts
+  readonly places: Places
+  /** The major version that it runs. */
+  readonly major: string
+}
+
+/** A file that the image writes before the agent starts. */
+export interface WrittenFile {
+  readonly path: string
+  readonly text: string
 }

@@ -5,14 +5,11 @@ import { STOP_RECORDING } from '../postgres/bootstrap/roles.ts'
 import { isHashed, md5Secret } from '../postgres/bootstrap/scram.ts'
 import type { Users } from './users.ts'
 
-/**
- * Builds the psql script for a new cluster, which creates extensions and the roles that the variables name.
- * @param humans the group role for people, or `null` for none
- */
-export function firstStatements(users: Users, humans: string | null, hasCron: boolean): string {
+/** Builds the psql script for a new cluster, which creates extensions and the roles that the variables name. */
+export function postInitScript(users: Users, humanRole: string | null, hasCron: boolean): string {
   const { admin } = users
   const roles = [
-    ...(humans === null ? [] : [createRole(humans)]),
+    ...(humanRole === null ? [] : [createRole(humanRole)]),
     ...(admin === null ? [] : [createRole(admin.username), ...alterAdmin(admin.username, admin.password)]),
   ]
   return [

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Json } from '../cluster/text/json.ts'
-import { initdbOptions } from './cluster.ts'
-import { withImageDefaults } from './completed.ts'
+import { initdbOptions } from './bootstrap-defaults.ts'
+import { withImageDefaults } from './spilo-configuration.ts'
 import { type Environment, Variables } from './variables.ts'
 
 function options(initdb: readonly Json[], env: Environment = {}): unknown {

@@ -19,23 +19,22 @@ const STAGING_FOLDER = 'matriarch.passed'
  * `pg_wal`. By then PostgreSQL has chosen its target timeline, so it sees them only when it looks for a free timeline ID at the promotion. If they
  * were there from the start, PostgreSQL would take the highest of them for the `latest` timeline.
  */
-export const PASS_TIMELINES = `case %f in *.history) ;; *) if [ -d ${STAGING_FOLDER} ]; then mv -n ${STAGING_FOLDER}/* pg_wal/; rm -r ${STAGING_FOLDER}; fi;; esac; `
+export const SKIP_USED_TIMELINES = `case %f in *.history) ;; *) if [ -d ${STAGING_FOLDER} ]; then mv -n ${STAGING_FOLDER}/* pg_wal/; rm -r ${STAGING_FOLDER}; fi;; esac; `
 
 /**
  * Marks restored data as a copy of another cluster. The timeline that the clone gets at its promotion will be unused both in its source's archive
  * and in its own, because it may later write to either.
- * @param own the repository that the clone is configured to write to
  */
 export async function markRestoredAsClone(
   dataDir: string,
   { source, repository, backup }: { source: BackupTool; repository: Repository; backup: Backup },
-  own: BackupTool | null,
+  ownTool: BackupTool | null,
   signal: AbortSignal,
 ): Promise<void> {
   const first = backup.timeline ?? 1
   const ofSource = await timelinesOf(source, repository, signal)
-  const read = await own?.list(signal)
-  const ofOwn = own && read?.kind === 'read' ? await timelinesOf(own, read.repository, signal) : []
+  const listing = await ownTool?.list(signal)
+  const ofOwn = ownTool && listing?.kind === 'read' ? await timelinesOf(ownTool, listing.repository, signal) : []
   const highestSkipped = Math.min(Math.max(first, ...ofSource, ...ofOwn), first + MAX_SKIPPED_TIMELINES)
   for (let id = first + 1; id <= highestSkipped; id++) {
     await mkdir(join(dataDir, STAGING_FOLDER), { recursive: true, mode: 0o700 })
@@ -51,6 +50,6 @@ export async function markRestoredAsClone(
  * timelines again before the clone takes a repository over.
  */
 async function timelinesOf(tool: BackupTool, repository: Repository, signal: AbortSignal): Promise<readonly number[]> {
-  const found = repository.database ? await tool.histories(repository, null, signal) : ''
-  return knownTimelines({ histories: typeof found === 'string' ? new Map() : found, ...repository, live: null })
+  const histories = repository.database ? await tool.histories(repository, null, signal) : ''
+  return knownTimelines({ histories: typeof histories === 'string' ? new Map() : histories, ...repository, live: null })
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { whyTimelineIsAmbiguous } from './forks.ts'
+import { whyTimelineIsAmbiguous } from './target-timeline.ts'
 
 const FAILOVER = '9\t0/3000000\tno recovery target specified\n'
 

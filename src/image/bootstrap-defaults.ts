@@ -1,13 +1,13 @@
 import type { JsonObject } from '../cluster/text/json.ts'
-import type { ImageFacts } from './facts.ts'
+import type { ImageFacts } from './container.ts'
 import type { Variables } from './variables.ts'
 
 /** The default `max_connections` grows with the container's memory, between this minimum and this maximum. */
 const CONNECTIONS = [100, 1000] as const
 const MB_PER_CONNECTION = 30
 
-/** The dynamic configuration with which the container image bootstraps a new cluster. The keys of `added` replace these defaults. */
-export function firstSettings({ memoryMb }: ImageFacts, added: JsonObject): JsonObject {
+/** The dynamic configuration with which the container image bootstraps a new cluster. */
+export function defaultBootstrapDcs({ memoryMb }: ImageFacts): JsonObject {
   const [least, most] = CONNECTIONS
   return {
     ttl: 30,
@@ -44,7 +44,6 @@ export function firstSettings({ memoryMb }: ImageFacts, added: JsonObject): Json
         autovacuum_analyze_scale_factor: 0.02,
       },
     },
-    ...added,
   }
 }
 

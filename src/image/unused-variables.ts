@@ -4,12 +4,12 @@ import { OWN_PAM_MODULE } from './human-login.ts'
 import type { Variables } from './variables.ts'
 
 /** Matches the names that Spilo, its backup tools and this image use. A container has many other variables, which deserve no note. */
-const OURS =
+const IMAGE_VARIABLES =
   /^(PG(USER|PASSWORD)_|PGBOUNCER_|SPILO_|WAL[EG]?_|BACKUP_|USE_(WALE|WALG|ADMIN|OLD)|CLONE_|STANDBY_|SSL_|LOG_|AWS_|AZURE_|GOOGLE_|SWIFT_|PAM_OAUTH2($|_)|CRONTAB$|ENABLE_(PG_MON|WAL_PATH_COMPAT)$|BGMON_|EIP_ALLOCATION$|DEVELOP$|KUBERNETES_(?!SERVICE_|PORT))/
 
-/** @returns one line that names the variables which match `OURS` and which the image has not read, or `null` if there are none */
+/** @returns one line that names the variables which match `IMAGE_VARIABLES` and which the image has not read, or `null` if there are none */
 export function unusedVariablesNote(variables: Variables): string | null {
-  const names = variables.unread(OURS)
+  const names = variables.unread(IMAGE_VARIABLES)
   const advice = [
     names.includes('PAM_OAUTH2') ? `; for logins with an OAuth token, set PAM_MODULE=${OWN_PAM_MODULE}` : '',
     names.includes('CRONTAB') ? '; to run the jobs in CRONTAB, set ENABLE_CRONTAB=true' : '',

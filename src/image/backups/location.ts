@@ -3,16 +3,8 @@
  * migrated cluster finds its archive. pgbackrest.ts and wal-g.ts turn it into each tool's settings.
  */
 import type { BackupToolName } from '../../cluster/settings/backup-plan.ts'
-import type { WrittenFile } from '../certificates.ts'
-import type { ImageFacts, Places } from '../facts.ts'
+import type { Container, WrittenFile } from '../container.ts'
 import type { Variables } from '../variables.ts'
-
-/** The facts about the container on which the settings of a backup archive depend. */
-export interface Container {
-  readonly facts: ImageFacts
-  readonly places: Places
-  readonly major: string
-}
 
 export interface ArchiveRequest extends Container {
   /**
@@ -22,8 +14,8 @@ export interface ArchiveRequest extends Container {
   readonly prefix: '' | 'CLONE_' | 'STANDBY_'
   /** The cluster that writes to the archive. */
   readonly scope: string
-  /** How many full backups are kept. It is set only for the archive into which this cluster makes its backups. */
-  readonly kept?: number
+  /** It is set only for the archive into which this cluster makes its backups. */
+  readonly fullBackupsKept?: number
 }
 
 /** Describes how this container reaches the backups and WAL of one cluster. */
@@ -46,36 +38,33 @@ export interface Bucket {
   readonly name: string
   /** The path is empty, or begins with `/` and does not end with one. */
   readonly path: string
-  /** True if the variables name only the bucket. `path` is then derived as Spilo derives it. */
-  readonly isDerived: boolean
+  /** The variables name only the bucket, so `path` is Spilo's default. */
+  readonly hasDefaultPath: boolean
 }
 
-/**
- * For each cloud, the variables that name only a bucket (`buckets`), and those that give a whole URL (`prefixes`, WAL-G's term). A URL takes
- * precedence.
- */
+/** A variable with a whole URL takes precedence over one that names only a bucket. */
 const CLOUDS = [
-  { kind: 's3', buckets: ['WAL_S3_BUCKET'], prefixes: ['WALG_S3_PREFIX', 'WALE_S3_PREFIX'] },
-  { kind: 'gs', buckets: ['WAL_GS_BUCKET', 'WAL_GCS_BUCKET'], prefixes: ['WALG_GS_PREFIX', 'WALE_GS_PREFIX'] },
-  { kind: 'azure', buckets: [], prefixes: ['WALG_AZ_PREFIX'] },
+  { kind: 's3', bucketVariables: ['WAL_S3_BUCKET'], urlVariables: ['WALG_S3_PREFIX', 'WALE_S3_PREFIX'] },
+  { kind: 'gs', bucketVariables: ['WAL_GS_BUCKET', 'WAL_GCS_BUCKET'], urlVariables: ['WALG_GS_PREFIX', 'WALE_GS_PREFIX'] },
+  { kind: 'azure', bucketVariables: [], urlVariables: ['WALG_AZ_PREFIX'] },
 ] as const
 
 /** Reads Spilo's variables for a bucket, such as `WAL_S3_BUCKET` and `WALG_GS_PREFIX`. */
 export function readBucket(variables: Variables, request: ArchiveRequest): Bucket | null {
   const { prefix } = request
-  const derived = derivedPath(variables, request)
-  for (const { kind, buckets, prefixes } of CLOUDS) {
-    for (const variable of prefixes.map((one) => prefix + one)) {
+  const spiloPath = defaultPath(variables, request)
+  for (const { kind, bucketVariables, urlVariables } of CLOUDS) {
+    for (const variable of urlVariables.map((one) => prefix + one)) {
       const text = variables.text(variable)
       if (text === null) continue
       const [, name, path = ''] = /^\w+:\/\/([\w.-]+)((?:\/.*[^/])?)\/*$/.exec(text) ?? []
-      if (name) return { kind, name, path, isDerived: false }
+      if (name) return { kind, name, path, hasDefaultPath: false }
       variables.reportInvalid(variable, `${kind}://BUCKET/PATH`)
     }
-    for (const variable of buckets) {
+    for (const variable of bucketVariables) {
       const text = variables.matching(prefix + variable, /^[\w.-]+(\/[\w.-]+)*$/, 'the name of a bucket')
       const [name, ...folders] = text?.split('/') ?? []
-      if (name) return { kind, name, path: ['', ...folders].join('/') + derived, isDerived: true }
+      if (name) return { kind, name, path: ['', ...folders].join('/') + spiloPath, hasDefaultPath: true }
     }
   }
   return null
@@ -85,7 +74,7 @@ export function readBucket(variables: Variables, request: ArchiveRequest): Bucke
  * Returns Spilo's default path: `/spilo/`, then the scope between the values of `WAL_BUCKET_SCOPE_PREFIX` and `WAL_BUCKET_SCOPE_SUFFIX`. The first
  * defaults to the namespace and a dash, or to nothing in the namespace `default`.
  */
-function derivedPath(variables: Variables, { prefix, scope }: ArchiveRequest): string {
+function defaultPath(variables: Variables, { prefix, scope }: ArchiveRequest): string {
   const ofPod = variables.text('DCS_ENABLE_KUBERNETES_API') && variables.text('POD_NAMESPACE')
   const namespace = variables.text('NAMESPACE') ?? ofPod ?? 'default'
   const scopePrefix =
