@@ -18,17 +18,17 @@ export interface AttributeContext {
 type Attribute = (record: LogRecord, context: AttributeContext) => string | number
 
 const lastPart = (text: string, separator: string): string => text.slice(text.lastIndexOf(separator) + 1)
-const pathOf = (record: LogRecord): string => record.place?.path ?? record.name.replaceAll('.', '/')
+const pathOf = (record: LogRecord): string => record.location?.path ?? record.name.replaceAll('.', '/')
 
 export const ATTRIBUTES: Readonly<Record<string, Attribute>> = {
   asctime: (record, { dateFormat }) =>
     dateFormat === null ? defaultTime(record.wallMs) : strftime(dateFormat, record.wallMs),
   created: (record) => record.wallMs / 1000,
   filename: (record) => lastPart(pathOf(record), '/'),
-  funcName: (record) => record.place?.functionName ?? '<module>',
+  funcName: (record) => record.location?.functionName ?? '<module>',
   levelname: (record) => record.level,
   levelno: (record) => LEVELS[record.level],
-  lineno: (record) => record.place?.line ?? 0,
+  lineno: (record) => record.location?.line ?? 0,
   message: (record) => record.message,
   module: (record) => lastPart(record.name, '.'),
   msecs: (record) => Math.floor(record.wallMs) % 1000,
@@ -42,4 +42,4 @@ export const ATTRIBUTES: Readonly<Record<string, Attribute>> = {
 }
 
 /** These attributes need the caller's source location. Finding it is slow, so that is done only if the format uses one of them. */
-export const PLACE_ATTRIBUTES: ReadonlySet<string> = new Set(['filename', 'funcName', 'lineno', 'pathname'])
+export const LOCATION_ATTRIBUTES: ReadonlySet<string> = new Set(['filename', 'funcName', 'lineno', 'pathname'])

@@ -1,6 +1,6 @@
 import { isObject, type Json, type JsonObject, printJson } from '../cluster/text/json.ts'
 import type { LogConfig } from '../config/types.ts'
-import { ATTRIBUTES, type AttributeContext, PLACE_ATTRIBUTES } from './attributes.ts'
+import { ATTRIBUTES, type AttributeContext, LOCATION_ATTRIBUTES } from './attributes.ts'
 import { printable } from './printable.ts'
 import type { LogRecord } from './record.ts'
 import { convert, parseTemplate } from './template.ts'
@@ -9,7 +9,7 @@ export interface Formatter {
   /** One record as text, without the newline at its end. */
   format(record: LogRecord): string
   /** Whether the format needs the source location of each record. */
-  readonly needsPlace: boolean
+  readonly needsLocation: boolean
 }
 
 export type FormatterOutcome =
@@ -37,7 +37,7 @@ function plainFormatter(config: LogConfig, context: AttributeContext): Formatter
   const template = parseTemplate(text || DEFAULT_FORMAT, KNOWN)
   if (template.kind === 'broken') return template
   const { parts } = template
-  const needsPlace = parts.some((part) => typeof part !== 'string' && PLACE_ATTRIBUTES.has(part.attribute))
+  const needsLocation = parts.some((part) => typeof part !== 'string' && LOCATION_ATTRIBUTES.has(part.attribute))
   const format = (given: LogRecord): string => {
     const record = { ...given, message: printable(given.message) }
     const line = parts.map((part) =>
@@ -45,7 +45,7 @@ function plainFormatter(config: LogConfig, context: AttributeContext): Formatter
     )
     return record.trace === null ? line.join('') : `${line.join('')}\n${printable(record.trace)}`
   }
-  return { kind: 'ok', formatter: { format, needsPlace }, warnings }
+  return { kind: 'ok', formatter: { format, needsLocation }, warnings }
 }
 
 /** One field of a JSON log line: the record's attribute, such as `asctime`, and the key under which it is written. */
@@ -69,8 +69,8 @@ function jsonFormatter(config: LogConfig, context: AttributeContext): FormatterO
     }
     return printJson(document)
   }
-  const needsPlace = fields.some((field) => PLACE_ATTRIBUTES.has(field.attribute))
-  return { kind: 'ok', formatter: { format, needsPlace }, warnings }
+  const needsLocation = fields.some((field) => LOCATION_ATTRIBUTES.has(field.attribute))
+  return { kind: 'ok', formatter: { format, needsLocation }, warnings }
 }
 
 /** Reads `log.format` for JSON logs. It is a template, or a list of attribute names and of mappings from an attribute to its key. */

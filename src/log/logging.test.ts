@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { EARLY_LOG } from '../config/sections/section-log.ts'
 import type { LogConfig } from '../config/types.ts'
 import { createLogging, type Logging } from './logging.ts'
-import type { Sink } from './sink.ts'
+import type { Sink } from './writer.ts'
 
 const INFO: LogConfig = { ...EARLY_LOG, level: 'INFO', format: '%(levelname)s: %(message)s' }
 

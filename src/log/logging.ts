@@ -8,14 +8,13 @@ import type { LogConfig } from '../config/types.ts'
 import { ForeignFileError } from '../files/own-file.ts'
 import type { Log } from '../ports/log.ts'
 import { type Formatter, formatterFor } from './formatter.ts'
-import { HeartbeatFilter } from './heartbeat.ts'
+import { NoActionFilter } from './no-action-filter.ts'
 import { LEVELS, type LevelName, LevelTable } from './levels.ts'
 import { shortened } from './printable.ts'
-import type { LogRecord, Place } from './record.ts'
+import type { LogRecord, SourceLocation } from './record.ts'
 import { RotatingFile } from './rotating-file.ts'
-import type { Sink } from './sink.ts'
 import { stderrSink } from './stderr-sink.ts'
-import { QueueWriter } from './writer.ts'
+import { QueueWriter, type Sink } from './writer.ts'
 
 export interface LoggingDeps {
   /** Wall clock in milliseconds. */
@@ -67,8 +66,7 @@ export function createLogging(config: LogConfig, deps: LoggingDeps): Logging {
 class LoggingSystem implements Logging {
   readonly #deps: LoggingDeps
   readonly #startedAtMs: number
-  /** Filters the lines that each HA cycle repeats, such as `no action`. */
-  readonly #heartbeatFilter = new HeartbeatFilter()
+  readonly #noActionFilter = new NoActionFilter()
   readonly #logs = new Map<string, Log>()
   #settings: Settings
   #writer: QueueWriter
@@ -158,16 +156,10 @@ class LoggingSystem implements Logging {
   }
 
   #writerFor(sink: Sink, config: LogConfig): QueueWriter {
-    return new QueueWriter(sink, config.maxQueueSize, (lost) =>
-      this.#settings.formatter.format(
-        this.#record(
-          'WARNING',
-          'patroni.log',
-          `The log could not be written fast enough. Records dropped: ${lost}`,
-          null,
-        ),
-      ),
-    )
+    return new QueueWriter(sink, config.maxQueueSize, (lost) => {
+      const message = `The log could not be written fast enough. Records dropped: ${lost}`
+      return this.#settings.formatter.format(this.#record('WARNING', 'patroni.log', message, null))
+    })
   }
 
   #settingsFor(
@@ -200,10 +192,10 @@ class LoggingSystem implements Logging {
   #emit(level: LevelName, name: string, message: string, trace: string | null = null): void {
     const { config, levels, formatter } = this.#settings
     if (LEVELS[level] < levels.of(name)) return
-    const record = this.#record(level, name, message, trace, formatter.needsPlace ? callerPlace() : null)
+    const record = this.#record(level, name, message, trace, formatter.needsLocation ? callerLocation() : null)
     // The lines that each cycle repeats are filtered only if the level of the whole log is INFO.
     if (levels.root !== LEVELS.INFO) this.#print(record)
-    else for (const one of this.#heartbeatFilter.pass(record, config.deduplicateHeartbeatLogs)) this.#print(one)
+    else for (const one of this.#noActionFilter.pass(record, config.deduplicateHeartbeatLogs)) this.#print(one)
   }
 
   /** An error with its cause: with a stack trace, or in one line (spec configuration.md 13.4). */
@@ -219,7 +211,7 @@ class LoggingSystem implements Logging {
     name: string,
     message: string,
     trace: string | null,
-    place: Place | null = null,
+    location: SourceLocation | null = null,
   ): LogRecord {
     return {
       wallMs: this.#deps.wallMs(),
@@ -227,7 +219,7 @@ class LoggingSystem implements Logging {
       name,
       message: shortened(message),
       trace: trace && shortened(trace),
-      place,
+      location,
     }
   }
 
@@ -235,9 +227,9 @@ class LoggingSystem implements Logging {
     this.#writer.add(this.#settings.formatter.format(record))
   }
 
-  /** Prints the `Lock owner` records that the heartbeat filter is holding back. */
+  /** Prints the `Lock owner` records that the filter is holding back. */
   #printHeldBack(): void {
-    for (const record of this.#heartbeatFilter.release()) this.#print(record)
+    for (const record of this.#noActionFilter.release()) this.#print(record)
   }
 }
 
@@ -246,7 +238,7 @@ function traceOf(cause: unknown): string {
 }
 
 /** The first caller outside this file. */
-function callerPlace(): Place | null {
+function callerLocation(): SourceLocation | null {
   const limit = Error.stackTraceLimit
   Error.stackTraceLimit = 8
   const { stack = '' } = new Error()

@@ -8,11 +8,11 @@ export interface LogRecord {
   readonly message: string
   /** Stack trace to print below the message. */
   readonly trace: string | null
-  /** The caller's source location, which is known only if the format asks for it. */
-  readonly place: Place | null
+  /** It is known only if the format asks for it. */
+  readonly location: SourceLocation | null
 }
 
-export interface Place {
+export interface SourceLocation {
   readonly path: string
   readonly line: number
   readonly functionName: string

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { openOwn } from '../files/own-file.ts'
 import { isPrivateFolder } from '../files/own-folder.ts'
 import { onFile } from '../files/write.ts'
-import type { Sink } from './sink.ts'
+import type { Sink } from './writer.ts'
 
 export interface RotationSettings {
   readonly dir: string

@@ -1,7 +1,7 @@
 import { constants, fstat, open, type Stats, write } from 'node:fs'
 import { Socket } from 'node:net'
 import { promisify } from 'node:util'
-import type { Sink } from './sink.ts'
+import type { Sink } from './writer.ts'
 
 const RETRY_MS = 20
 

@@ -1,4 +1,9 @@
-import type { Sink } from './sink.ts'
+/** The destination of log lines. */
+export interface Sink {
+  /** Writes whole lines, in order; rejects when they could not be written. May take as long as the disk takes. */
+  write(lines: readonly string[]): Promise<void>
+  close(): Promise<void>
+}
 
 /**
  * Queues lines up to a limit, and writes them in the background. Adding never waits. If the queue is full because the disk or the reader hangs, lines
@@ -9,17 +14,15 @@ export class QueueWriter {
   #limit: number
   #queue: string[] = []
   #inFlight = 0
-  /** The dropped lines that no line in the log has reported yet. `#lostEver` counts all of them. */
-  #lost = 0
+  #lostUnreported = 0
   #lostEver = 0
   #writing: Promise<void> | null = null
-  readonly #printLost: (lost: number) => string
+  readonly #lostRecordsLine: (lost: number) => string
 
-  /** @param printLost the line that tells how many records are missing */
-  constructor(sink: Sink, limit: number, printLost: (lost: number) => string) {
+  constructor(sink: Sink, limit: number, lostRecordsLine: (lost: number) => string) {
     this.#sink = sink
     this.#limit = limit
-    this.#printLost = printLost
+    this.#lostRecordsLine = lostRecordsLine
   }
 
   get size(): number {
@@ -70,10 +73,10 @@ export class QueueWriter {
       const lines = this.#queue
       this.#queue = []
       this.#inFlight = lines.length
-      const lost = this.#lost
+      const lost = this.#lostUnreported
       try {
-        await this.#sink.write(lost > 0 ? [...lines, this.#printLost(lost)] : lines)
-        this.#lost -= lost
+        await this.#sink.write(lost > 0 ? [...lines, this.#lostRecordsLine(lost)] : lines)
+        this.#lostUnreported -= lost
       } catch {
         // The disk is full or gone, so the loss cannot be logged now. It is counted and reported later.
         this.#lose(lines.length)
@@ -84,7 +87,7 @@ export class QueueWriter {
   }
 
   #lose(count: number): void {
-    this.#lost += count
+    this.#lostUnreported += count
     this.#lostEver += count
   }
 }

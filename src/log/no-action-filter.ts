@@ -1,18 +1,17 @@
-import type { LogRecord } from './record.ts'
-import { threadOf } from './record.ts'
+import { type LogRecord, threadOf } from './record.ts'
 
 const isLockOwner = (message: string): boolean => message.startsWith('Lock owner: ')
-const isHeartbeat = (message: string): boolean =>
+const isNoAction = (message: string): boolean =>
   message.startsWith('no action. ') || message.startsWith('PAUSE: no action')
 
 /**
- * Leaves out the lines that a healthy cycle repeats (spec configuration.md 13.5). A heartbeat here is a cycle's `no action` line. The filter
- * drops `Lock owner: …` directly before a heartbeat and, if wanted, a heartbeat that equals the one before.
+ * Leaves out the lines that a healthy cycle repeats (spec configuration.md 13.5). It drops `Lock owner: …` directly before a
+ * `no action` line and, with `deduplicate_heartbeat_logs`, a `no action` line that equals the one before.
  */
-export class HeartbeatFilter {
+export class NoActionFilter {
   /** Holds back each thread's `Lock owner` record until the next record shows whether to print it. */
   readonly #held = new Map<string, LogRecord>()
-  #lastHeartbeat: string | null = null
+  #lastNoAction: string | null = null
 
   /** @returns the records to print now, in order */
   pass(record: LogRecord, deduplicate: boolean): readonly LogRecord[] {
@@ -23,12 +22,12 @@ export class HeartbeatFilter {
       this.#held.set(thread, record)
       return held ? [held] : []
     }
-    if (isHeartbeat(record.message)) {
-      const repeated = deduplicate && this.#lastHeartbeat === record.message
-      this.#lastHeartbeat = record.message
+    if (isNoAction(record.message)) {
+      const repeated = deduplicate && this.#lastNoAction === record.message
+      this.#lastNoAction = record.message
       return repeated ? [] : [record]
     }
-    if (thread === 'MainThread') this.#lastHeartbeat = null
+    if (thread === 'MainThread') this.#lastNoAction = null
     return held ? [held, record] : [record]
   }
 
@@ -36,7 +35,7 @@ export class HeartbeatFilter {
   release(): readonly LogRecord[] {
     const held = [...this.#held.values()]
     this.#held.clear()
-    this.#lastHeartbeat = null
+    this.#lastNoAction = null
     return held
   }
 }
