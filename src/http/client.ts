@@ -168,9 +168,7 @@ class PooledHttpClient implements HttpClient {
         auth: '',
       })
       const connecting = limits.connectMs === undefined ? undefined : this.#connectLimit(limits.connectMs, outgoing)
-      const cancel = (): void => {
-        outgoing.destroy(signal.reason instanceof Error ? signal.reason : new Error('cancelled'))
-      }
+      const cancel = (): void => void outgoing.destroy(abortError(signal))
       const settle = (outcome: Opened | HttpFailure): void => {
         connecting?.done()
         signal.removeEventListener('abort', cancel)
@@ -190,9 +188,7 @@ class PooledHttpClient implements HttpClient {
       })
       outgoing.on('response', (message) => {
         // The signal also covers the body: an abort destroys the message while it is being read.
-        const cut = (): void => {
-          message.destroy(signal.reason instanceof Error ? signal.reason : new Error('cancelled'))
-        }
+        const cut = (): void => void message.destroy(abortError(signal))
         signal.addEventListener('abort', cut, { once: true })
         message.once('close', () => signal.removeEventListener('abort', cut))
         settle({ kind: 'opened', status: message.statusCode ?? 0, headers: plainHeaders(message), message })
@@ -255,6 +251,10 @@ export function basicAuthorization({ username, password }: NonNullable<HttpClien
 
 function defaultTls(): TlsOutcome {
   return { kind: 'tls', settings: { rejectUnauthorized: true } }
+}
+
+function abortError(signal: AbortSignal): Error {
+  return signal.reason instanceof Error ? signal.reason : new Error('cancelled')
 }
 
 function markTimeout(failure: HttpFailure, signal: AbortSignal): HttpFailure {

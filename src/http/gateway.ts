@@ -3,7 +3,7 @@ import type { Budget, Clock, Random } from '../ports/clock.ts'
 import type { DcsTiming, RetryPolicy } from '../ports/dcs.ts'
 import type { Log } from '../ports/log.ts'
 import { isCancelled, leastTryMs, RetryBackoff, shortenBudget, splitTimeIntoAttempts, timeLeftMs } from './budget.ts'
-import type { HttpClient, HttpHeaders, HttpRequest, HttpStream } from './client.ts'
+import type { HttpClient, HttpHeaders, HttpRequest, HttpResponse, HttpStream } from './client.ts'
 
 /** A request that any of the servers may answer. The path begins with a slash. */
 export interface Request {
@@ -51,11 +51,7 @@ export function usualMeaning({ status }: Pick<HttpAnswer, 'status'>): Meaning {
   return status >= 500 ? 'unclear' : 'settled'
 }
 
-interface HttpAnswer {
-  readonly status: number
-  readonly headers: HttpHeaders
-  readonly body: string
-}
+type HttpAnswer = Omit<HttpResponse, 'kind'>
 
 interface Deps {
   readonly clock: Clock
@@ -85,8 +81,7 @@ export const NO_ACCESS: Access = {
   query: {},
 }
 
-/** `waitMs` comes from the server's Retry-After header. */
-type FailedAttempt = Extract<Answer, { readonly kind: 'unreachable' }> & { readonly waitMs: number }
+type FailedAttempt = Extract<Answer, { readonly kind: 'unreachable' }> & { readonly retryAfterMs: number }
 type Attempt = Extract<Answer, { readonly kind: 'answer' }> | FailedAttempt
 
 /** The size limit of an answer. It is high, because one answer may hold all keys of a cluster, and any other keys beside them. */
@@ -98,8 +93,8 @@ export class Gateway {
   /** Replaced when the configuration is read again. */
   access: Access
   readonly #deps: Deps
-  /** The index of the server in use, modulo their number. Adding 1 moves on to the next server. */
-  #current = 0
+  /** It counts modulo the number of servers. */
+  #endpointIndex = 0
   #lastWarning: { readonly text: string; readonly at: Instant } | null = null
 
   constructor(access: Access, deps: Deps) {
@@ -110,17 +105,17 @@ export class Gateway {
   /** Replaces the list of servers. The current server stays in use if it is in the list, and otherwise a random one is chosen. */
   setEndpoints(endpoints: readonly string[]): void {
     const at = endpoints.indexOf(this.endpoint)
-    this.#current = at >= 0 ? at : Math.floor(this.#deps.random.next() * endpoints.length)
+    this.#endpointIndex = at >= 0 ? at : Math.floor(this.#deps.random.next() * endpoints.length)
     this.access = { ...this.access, endpoints }
   }
 
   /** The server in use, or an empty text if none is known. */
   get endpoint(): string {
     const { endpoints } = this.access
-    return endpoints[this.#current % endpoints.length] ?? ''
+    return endpoints[this.#endpointIndex % endpoints.length] ?? ''
   }
 
-  async call(request: Request, budget: Budget, effort: RetryPolicy): Promise<Answer> {
+  async call(request: Request, budget: Budget, retry: RetryPolicy): Promise<Answer> {
     const { clock, random, timing, refresh } = this.#deps
     const pauses = new RetryBackoff(random)
     const before = this.endpoint
@@ -135,7 +130,7 @@ export class Gateway {
         endpoints.length,
         leastTryMs(timing().retryTimeoutMs),
       )
-      let waitMs = 0
+      let retryAfterMs = 0
       for (let i = 0; i < (attemptPlan?.endpoints ?? 0) && timeLeftMs(clock, budget) > 0; i += 1) {
         const limits = {
           ...shortenBudget(clock, budget, attemptPlan?.perTryMs ?? 0),
@@ -149,13 +144,12 @@ export class Gateway {
         doubtful ||= attempt.doubtful
         // The caller's cancellation must not replace the reason of a real failure.
         if (reason === null || !isCancelled(clock, budget)) ({ reason } = attempt)
-        waitMs = Math.max(waitMs, attempt.waitMs)
+        retryAfterMs = Math.max(retryAfterMs, attempt.retryAfterMs)
         if (budget.signal.aborted) break
-        this.#current += 1
+        this.#endpointIndex += 1
       }
-      // The pause is at least as long as a server has asked for with Retry-After.
-      const pauseMs = Math.max(waitMs, pauses.next())
-      if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
+      const pauseMs = Math.max(retryAfterMs, pauses.next())
+      if (retry === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
       await clock.sleep(pauseMs, budget.signal)
     }
     if (!isCancelled(clock, budget)) this.#deps.onAllEndpointsFailed?.()
@@ -166,7 +160,7 @@ export class Gateway {
   async longPoll(request: Request, budget: Budget): Promise<Answer> {
     const limits = { ...budget, connectMs: this.#deps.timing().retryTimeoutMs }
     const attempt = await this.#try(request, limits)
-    if (attempt.kind === 'unreachable' && !budget.signal.aborted) this.#current += 1
+    if (attempt.kind === 'unreachable' && !budget.signal.aborted) this.#endpointIndex += 1
     return attempt
   }
 
@@ -178,12 +172,12 @@ export class Gateway {
     const { clock, timing, refresh } = this.#deps
     const { retryTimeoutMs } = timing()
     const budget = { deadline: later(clock.now(), retryTimeoutMs), signal }
-    const trouble = await refresh?.(budget)
-    if (trouble) return trouble
+    const refreshFailure = await refresh?.(budget)
+    if (refreshFailure) return refreshFailure
     const endpoint = this.endpoint
     const stream = await this.access.http.stream(this.#asHttpRequest(request), { ...budget, connectMs: retryTimeoutMs })
     if (stream.kind === 'stream' && stream.status === 200) return stream
-    this.#current += 1
+    this.#endpointIndex += 1
     if (stream.kind === 'failed') return `${endpoint}: ${stream.reason}`
     stream.close()
     // The result is not needed. The call lets an adapter react to the status, as it does for any other answer.
@@ -202,17 +196,16 @@ export class Gateway {
       const response = await this.access.http.request(sent, { ...limits, maxBodyBytes: LONGEST_ANSWER })
       if (response.kind === 'failed') {
         doubtful ||= response.sent
-        // `stale`: the server had already closed this kept-alive connection, so the request is sent again on another.
         if (response.stale && timeLeftMs(clock, limits) > 0) continue
-        return this.#logFailure(endpoint, response.reason, { doubtful, waitMs: 0 })
+        return this.#logFailure(endpoint, response.reason, { doubtful, retryAfterMs: 0 })
       }
       const { status, headers, body } = response
       const outcome = meaning(response)
       if (outcome === 'settled') return { kind: 'answer', status, headers, body, sentAt, doubtful }
-      const wait = headers['retry-after'] ?? ''
+      const retryAfter = headers['retry-after'] ?? ''
       return this.#logFailure(endpoint, `status ${status} ${body.slice(0, 200)}`.trim(), {
         doubtful: doubtful || outcome === 'unclear',
-        waitMs: /^\d{1,6}$/.test(wait) ? Number(wait) * 1000 : 0,
+        retryAfterMs: /^\d{1,6}$/.test(retryAfter) ? Number(retryAfter) * 1000 : 0,
       })
     }
   }
@@ -228,7 +221,7 @@ export class Gateway {
   }
 
   /** A server that keeps failing is logged as a warning only now and then, and not for each attempt. */
-  #logFailure(endpoint: string, cause: string, more: Pick<FailedAttempt, 'doubtful' | 'waitMs'>): FailedAttempt {
+  #logFailure(endpoint: string, cause: string, more: Pick<FailedAttempt, 'doubtful' | 'retryAfterMs'>): FailedAttempt {
     const { clock, log } = this.#deps
     const reason = `${endpoint}: ${cause}`
     const text = `Request to server ${endpoint} failed: ${cause}`

@@ -7,7 +7,7 @@ import type { MemberReply } from '../ports/insight.ts'
 import { type Parsed, parseAnswer } from './answer.ts'
 import { ADDRESS_ATTEMPT_MS, basicAuthorization, type HttpClientOptions, PROBE_AFTER_MS } from './client.ts'
 import { failureReason } from './failure.ts'
-import { type ClientTlsMaterial, materialOf } from './renewing-agent.ts'
+import { type ClientTlsContext, tlsContextFor } from './renewing-agent.ts'
 
 /*
  * This client sends the heartbeats of fast failover, which are small POSTs that go out several times a second. With node:http they took most of an
@@ -28,8 +28,7 @@ type Options = Required<Pick<HttpClientOptions, 'tls' | 'credentials' | 'userAge
 
 interface Connection {
   readonly socket: Socket
-  /** The `apiUrl` of its server, by which an idle connection is found again. */
-  readonly base: string
+  readonly apiUrl: string
   /** Every request begins with this text, which ends before the value of Content-Length. */
   readonly head: string
   received: string
@@ -37,8 +36,7 @@ interface Connection {
   expiresAt: Instant
   /** The signal of the last request. Its listener stays attached, because heartbeats share one signal. */
   signal: AbortSignal | null
-  /** The listener for `signal`. It destroys the connection if a request is under way. */
-  readonly cancel: () => void
+  readonly onAbort: () => void
   /** Ends the request that is under way; `null`: the connection is idle. */
   settle: ((reply: MemberReply) => void) | null
 }
@@ -50,7 +48,7 @@ export class HeartbeatClient {
   readonly #connections = new Set<Connection>()
   /** All connections can share this buffer, because each read is copied out of it at once. */
   readonly #buffer = Buffer.allocUnsafe(4096)
-  #tls: ClientTlsMaterial | null = null
+  #tls: ClientTlsContext | null = null
 
   constructor(path: string, options: Options, clock: Clock) {
     this.#path = path
@@ -60,18 +58,17 @@ export class HeartbeatClient {
 
   /**
    * Sends one request, on an idle connection to that server if there is one. It never rejects: a failure is the reply `silent`.
-   * @param base any URL of the server
    */
-  post(base: string, body: string, { deadline, signal }: Budget): Promise<MemberReply> {
+  post(apiUrl: string, body: string, { deadline, signal }: Budget): Promise<MemberReply> {
     const now = this.#clock.now()
     if (signal.aborted || deadline <= now)
       return Promise.resolve(noAnswer(signal.aborted ? failureReason(null, signal) : 'timed out'))
     let idle: Connection | null = null
     for (const one of this.#connections) {
       if (one.expiresAt <= now) this.#drop(one, 'timed out')
-      else if (one.base === base && !one.settle) idle ??= one
+      else if (one.apiUrl === apiUrl && !one.settle) idle ??= one
     }
-    const connection = idle ?? this.#open(base)
+    const connection = idle ?? this.#open(apiUrl)
     if (typeof connection === 'string') return Promise.resolve(noAnswer(connection))
     connection.expiresAt = deadline
     if (connection.signal !== signal) listenForAbort(connection, signal)
@@ -91,8 +88,8 @@ export class HeartbeatClient {
   }
 
   /** @returns the connection, or the reason for a failure */
-  #open(base: string): Connection | string {
-    const url = URL.canParse(base) ? new URL(base) : null
+  #open(apiUrl: string): Connection | string {
+    const url = URL.canParse(apiUrl) ? new URL(apiUrl) : null
     if (url?.protocol !== 'http:' && url?.protocol !== 'https:') return 'its REST address is not an HTTP URL'
     const tls = url.protocol === 'https:' ? this.#currentTls() : null
     if (typeof tls === 'string') return tls
@@ -112,14 +109,14 @@ export class HeartbeatClient {
       ? connectTls({ ...options, ...name, ...tls.settings, secureContext: tls.secureContext })
       : connect(options)
     const head = this.#head(url.host)
-    const cancel = (): void => {
+    const onAbort = (): void => {
       if (connection.settle) this.#drop(connection, failureReason(null, connection.signal ?? undefined))
     }
     const connection: Connection = {
       socket,
-      base,
+      apiUrl,
       head,
-      cancel,
+      onAbort,
       received: '',
       expiresAt: LONG_AGO,
       signal: null,
@@ -137,8 +134,8 @@ export class HeartbeatClient {
   }
 
   /** Reads the TLS files. Halfway through a certificate renewal the certificate does not fit the key, and then the former pair is used. */
-  #currentTls(): ClientTlsMaterial | string {
-    const fresh = materialOf(this.#options.tls(), this.#tls)
+  #currentTls(): ClientTlsContext | string {
+    const fresh = tlsContextFor(this.#options.tls(), this.#tls)
     if (typeof fresh !== 'string') this.#tls = fresh
     return this.#tls ?? fresh
   }
@@ -177,16 +174,16 @@ export class HeartbeatClient {
   #drop(connection: Connection, reason: string): void {
     this.#connections.delete(connection)
     connection.socket.destroy()
-    connection.signal?.removeEventListener('abort', connection.cancel)
+    connection.signal?.removeEventListener('abort', connection.onAbort)
     settle(connection, noAnswer(reason))
   }
 }
 
 function listenForAbort(connection: Connection, signal: AbortSignal): void {
-  connection.signal?.removeEventListener('abort', connection.cancel)
+  connection.signal?.removeEventListener('abort', connection.onAbort)
   connection.signal = signal
   setMaxListeners(0, signal)
-  signal.addEventListener('abort', connection.cancel)
+  signal.addEventListener('abort', connection.onAbort)
 }
 
 function settle(connection: Connection, reply: MemberReply): void {

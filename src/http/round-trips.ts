@@ -112,7 +112,7 @@ export function timeHandshake(
 ): Promise<{ readonly ms: number; readonly starvedMs: number } | null> {
   return new Promise((resolve) => {
     let sentAt = clock.now()
-    // `starvedMs` is the time for which this process waited for a CPU. This first call keeps earlier waits from being charged to the handshake.
+    // This first call keeps earlier waits for a CPU from being charged to the handshake.
     clock.starvedMs?.(sentAt)
     const socket = connect({ host, port, signal, autoSelectFamilyAttemptTimeout: ADDRESS_ATTEMPT_MS })
     const answered = (): void => {
