@@ -4,7 +4,7 @@ import { runValidation } from './validation/validate.ts'
 import type { HostProbes } from './validation/world.ts'
 
 /** A machine without faults, so that every finding comes from the file. */
-const WORLD: HostProbes = {
+const PROBES: HostProbes = {
   connect: async (_host, port) => ({ kind: port === 2379 ? 'connected' : 'refused' }),
   localAddresses: () => ['10.0.0.1'],
   kind: async (path) => (path.startsWith('/usr') ? 'directory' : 'missing'),
@@ -222,7 +222,7 @@ for (const { title, change, exitCode, told } of CASES)
     const text = from === '' ? BASE + to : BASE.replace(from, to)
     const files = { kind: async () => 'file' as const, list: async () => [], read: async () => text }
     const request = { configPath: '/p.yml', ignoreListenPort: false, print: false }
-    const result = await runValidation(request, { env: {}, files, world: WORLD })
+    const result = await runValidation(request, { env: {}, files, probes: PROBES })
     const lines = result.stderr.split('\n').slice(0, -1)
     assert.equal(lines.length, told.length, result.stderr)
     for (const [i, expected] of told.entries()) assert.match(lines[i] ?? '', expected)
@@ -232,21 +232,21 @@ for (const { title, change, exitCode, told } of CASES)
 test('a missing file is reported as missing', async () => {
   const files = { kind: async () => 'missing' as const, list: async () => [], read: async () => '' }
   const request = { configPath: '/none.yml', ignoreListenPort: false, print: false }
-  const { stderr } = await runValidation(request, { env: {}, files, world: WORLD })
+  const { stderr } = await runValidation(request, { env: {}, files, probes: PROBES })
   assert.equal(stderr, 'configuration file /none.yml does not exist\nConfig is empty.\n')
 })
 
 test('a missing pg_rewind and an unwritable directory are warnings', async () => {
   const text = BASE + '  use_pg_rewind: true\n'
   const files = { kind: async () => 'file' as const, list: async () => [], read: async () => text }
-  const world: HostProbes = {
-    ...WORLD,
+  const probes: HostProbes = {
+    ...PROBES,
     findExecutable: async (name) => (name === 'pg_rewind' ? null : `/usr/${name}`),
     isWritable: async () => false,
     kind: async (path) => (path === '/srv' || path.startsWith('/usr') ? 'directory' : 'missing'),
   }
   const request = { configPath: '/p.yml', ignoreListenPort: false, print: false }
-  const { stderr, exitCode } = await runValidation(request, { env: {}, files, world })
+  const { stderr, exitCode } = await runValidation(request, { env: {}, files, probes })
   assert.equal(exitCode, 0)
   assert.match(stderr, /^warning: \/p\.yml:15: postgresql\.use_pg_rewind: there is no pg_rewind in \/usr/)
   assert.match(stderr, /\nwarning: \/p\.yml:10: postgresql\.data_dir: this user may not write in \/srv\n$/)

@@ -181,8 +181,8 @@ test('the explained and the printed configuration show the path, and not the sec
 
   const raft = { witness: true, self_addr: '192.0.2.11:2380', partner_addrs: [], password_file }
   const request = { configPath: put('witness.yml', JSON.stringify({ raft })), ignoreListenPort: true, print: true }
-  const world = { ...realHostProbes, connect: () => assert.fail('no address is to be tried') }
-  const { stdout, stderr } = await runValidation(request, { env: {}, files: realFiles, world })
+  const probes = { ...realHostProbes, connect: () => assert.fail('no address is to be tried') }
+  const { stdout, stderr } = await runValidation(request, { env: {}, files: realFiles, probes })
   assert.ok(stdout.includes(`password_file: ${password_file}`), stderr)
   assert.doesNotMatch(stdout + stderr, /planted/)
 })

@@ -9,7 +9,7 @@ import type { HostProbes } from './world.ts'
 
 /** Everything a check may look at besides the value. */
 export interface Context {
-  readonly world: HostProbes
+  readonly probes: HostProbes
   readonly ignoreListenPort: boolean
   /** Ports that this member holds itself, because it runs already. */
   readonly ownPorts: ReadonlySet<number>

@@ -14,7 +14,7 @@ import type { HostProbes } from './world.ts'
  * Reports what this machine lacks for a configuration that is valid in itself. These are only warnings, because the check may run as
  * another user, or before everything is installed.
  */
-export async function machineWarnings(local: LocalConfiguration, world: HostProbes): Promise<Problem[]> {
+export async function machineWarnings(local: LocalConfiguration, probes: HostProbes): Promise<Problem[]> {
   const { document } = local
   const warnings: Problem[] = []
   const add = (path: readonly string[], message: string): void => {
@@ -22,26 +22,26 @@ export async function machineWarnings(local: LocalConfiguration, world: HostProb
   }
   const directory = configuredBinDir(document)
   const lacks = async (program: string): Promise<boolean> =>
-    (await world.findExecutable(programName(document, program), directory)) === null
+    (await probes.findExecutable(programName(document, program), directory)) === null
   const rewind = USE_REWIND_PATHS.find((path) => isTruthy(at(document, path)))
   if (rewind && (await lacks('pg_rewind')))
     add(rewind, `there is no ${programName(document, 'pg_rewind')} in ${directory || 'PATH'}: a former primary could not be rewound`)
-  const major = Number(await programVersion({ world, document }))
+  const major = Number(await programVersion({ probes, document }))
   const needed: readonly CheckingProgram[] = major >= AMCHECK_SINCE ? ['pg_waldump', 'pg_amcheck'] : ['pg_waldump']
   // Without `postgres` the whole installation is missing, which the check of `bin_dir` reports.
   for (const name of (await lacks('postgres')) ? [] : needed)
     if (await lacks(name))
       add(['postgresql', 'bin_dir'], problemText('program_missing', { programs: [name], binDir: directory }))
   const dataDir = textAt(document, ['postgresql', 'data_dir'])
-  const existingDirectory = dataDir === '' ? null : await nearestExistingDirectory(dataDir, world)
-  if (existingDirectory !== null && !(await world.isWritable(existingDirectory)))
+  const existingDirectory = dataDir === '' ? null : await nearestExistingDirectory(dataDir, probes)
+  if (existingDirectory !== null && !(await probes.isWritable(existingDirectory)))
     add(['postgresql', 'data_dir'], `this user may not write in ${existingDirectory}`)
   for (const { origin } of local.sources)
-    if (origin.kind === 'file' && holdsPassword(asWritten(local)) && (await world.isReadableByAll(origin.path)))
+    if (origin.kind === 'file' && holdsPassword(asWritten(local)) && (await probes.isReadableByAll(origin.path)))
       warnings.push(worldReadableWarning(origin.path))
   for (const file of new Set(local.secrets?.files.values()))
-    if (await world.isReadableByAll(file)) warnings.push(worldReadableWarning(file))
-  for (const [i, partner] of (await silentPartners(document, world)).entries())
+    if (await probes.isReadableByAll(file)) warnings.push(worldReadableWarning(file))
+  for (const [i, partner] of (await silentPartners(document, probes)).entries())
     if (partner !== null) add(['raft', 'partner_addrs', String(i)], `${partner} does not answer: is it started yet?`)
   return warnings
 }
@@ -57,7 +57,7 @@ function holdsPassword(value: Json): boolean {
 }
 
 /** Returns an entry for each Raft partner, in the configured order. It is `null` for this member itself and for a partner that answers. */
-async function silentPartners(document: JsonObject, world: HostProbes): Promise<readonly (string | null)[]> {
+async function silentPartners(document: JsonObject, probes: HostProbes): Promise<readonly (string | null)[]> {
   const partners = at(document, ['raft', 'partner_addrs'])
   const self = textAt(document, ['raft', 'self_addr'])
   if (!Array.isArray(partners)) return []
@@ -65,7 +65,7 @@ async function silentPartners(document: JsonObject, world: HostProbes): Promise<
     (partners as readonly Json[]).map(async (partner) => {
       const { host, port } = splitHostPort(textForm(partner), null)
       if (partner === self || port === null || !/^\d{1,5}$/.test(port) || Number(port) > 65535) return null
-      return (await world.connect(host, Number(port))).kind === 'refused' ? textForm(partner) : null
+      return (await probes.connect(host, Number(port))).kind === 'refused' ? textForm(partner) : null
     }),
   )
 }
@@ -76,9 +76,9 @@ const USE_REWIND_PATHS = [
 ]
 
 /** Returns the directory itself, or the nearest existing parent in which it would be created. */
-async function nearestExistingDirectory(path: string, world: HostProbes): Promise<string | null> {
+async function nearestExistingDirectory(path: string, probes: HostProbes): Promise<string | null> {
   for (let candidate = path; ; candidate = dirname(candidate)) {
-    const kind = await world.kind(candidate)
+    const kind = await probes.kind(candidate)
     if (kind === 'directory') return candidate
     if (kind !== 'missing' || candidate === dirname(candidate)) return null
   }

@@ -32,11 +32,11 @@ export const address = text((value) => {
 
 /** Checks that a server listens at the address. */
 export function reachable(defaultPort: number): Check {
-  return text(async (value, { world }) => {
+  return text(async (value, { probes }) => {
     const parsed = addressOf(value.replace(/^https?:\/\//, ''), defaultPort)
     if (!parsed) return WRONG
     for (const host of parsed.hosts) {
-      const outcome = await world.connect(host, parsed.port)
+      const outcome = await probes.connect(host, parsed.port)
       if (outcome.kind === 'unresolved') return outcome.message
       if (outcome.kind === 'refused') return `${value} is not reachable`
     }
@@ -45,11 +45,11 @@ export function reachable(defaultPort: number): Check {
 }
 
 /** Checks the address of a Raft partner. The partner need not answer, because no member runs yet while a new cluster is being set up. */
-export const partner = text(async (value, { world }) => {
+export const partner = text(async (value, { probes }) => {
   const parsed = addressOf(value, null)
   if (!parsed || !isOneHost(value)) return WRONG
   const [host = ''] = parsed.hosts
-  const outcome = await world.connect(host, parsed.port)
+  const outcome = await probes.connect(host, parsed.port)
   return outcome.kind === 'unresolved' ? outcome.message : null
 })
 
@@ -90,11 +90,11 @@ export function listen({
 }
 
 /** Reports a port that accepts connections. Those in `ownPorts` are exempt. */
-async function whyCannotListen({ hosts, port }: Address, { world, ignoreListenPort, ownPorts }: Context): Promise<string | null> {
+async function whyCannotListen({ hosts, port }: Address, { probes, ignoreListenPort, ownPorts }: Context): Promise<string | null> {
   if (ignoreListenPort || ownPorts.has(port)) return null
   const everywhere = hosts.includes('*') || hosts.includes('')
-  for (const host of everywhere ? world.localAddresses() : hosts) {
-    const outcome = await world.connect(host, port)
+  for (const host of everywhere ? probes.localAddresses() : hosts) {
+    const outcome = await probes.connect(host, port)
     if (outcome.kind === 'unresolved') return outcome.message
     if (outcome.kind === 'connected') return `Port ${port} is already in use.`
   }

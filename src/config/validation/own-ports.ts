@@ -11,11 +11,11 @@ const PORT_LINE = 3
  * Returns the ports that this member itself is using, which must not be reported as taken. A file may be validated while its agent runs, before a
  * reload, or beside a running PostgreSQL that is to be adopted.
  */
-export async function ownPorts(document: JsonObject, world: HostProbes): Promise<ReadonlySet<number>> {
+export async function ownPorts(document: JsonObject, probes: HostProbes): Promise<ReadonlySet<number>> {
   const dataDir = textAt(document, ['postgresql', 'data_dir'])
-  const postmaster = dataDir === '' ? null : await world.read(join(dataDir, 'postmaster.pid'))
+  const postmaster = dataDir === '' ? null : await probes.read(join(dataDir, 'postmaster.pid'))
   const ports = [postmaster?.split('\n')[PORT_LINE]?.trim()]
-  if (await isOwnAgentRunning(document, world)) {
+  if (await isOwnAgentRunning(document, probes)) {
     const raft = textAt(document, ['raft', 'bind_addr']) || textAt(document, ['raft', 'self_addr'])
     for (const address of [textAt(document, ['restapi', 'listen']), raft])
       ports.push(splitHostPort(address, null).port ?? '')
@@ -23,11 +23,11 @@ export async function ownPorts(document: JsonObject, world: HostProbes): Promise
   return new Set(ports.filter((port) => port !== undefined && port !== '').map(Number))
 }
 
-async function isOwnAgentRunning(document: JsonObject, world: HostProbes): Promise<boolean> {
+async function isOwnAgentRunning(document: JsonObject, probes: HostProbes): Promise<boolean> {
   const address = textAt(document, ['restapi', 'connect_address'])
   const scheme = textAt(document, ['restapi', 'certfile']) === '' ? 'http' : 'https'
   const url = `${scheme}://${address}/patroni`
-  const text = address !== '' && URL.canParse(url) ? await world.agentStatus(url) : null
+  const text = address !== '' && URL.canParse(url) ? await probes.agentStatus(url) : null
   const status = text === null ? null : parseJson(text)
   const agent = isObject(status) ? status['patroni'] : null
   return isObject(agent) && agent['name'] === document['name'] && agent['scope'] === document['scope']

@@ -16,26 +16,26 @@ export function programName(document: JsonObject, program: string): string {
 }
 
 /** Checks that the value names an executable program. */
-export const binary = text(async (value, { world, document }) => {
+export const binary = text(async (value, { probes, document }) => {
   if (value === '') return 'is an empty string'
   const directory = configuredBinDir(document)
-  const found = await world.findExecutable(value, directory)
+  const found = await probes.findExecutable(value, directory)
   return found === null ? `does not contain '${value}' in '${directory || '$PATH'}'` : null
 })
 
 /** Checks that `bin_dir` holds PostgreSQL's programs. If the setting is an empty string, they must be in PATH. */
 export const binDir: Check = async (value, context) => {
-  const { world, document } = context
+  const { probes, document } = context
   if (typeof value !== 'string') return [issue(value, 'is not a string', 'type')]
   if (value !== '') {
-    const kind = await world.kind(value)
+    const kind = await probes.kind(value)
     if (kind === 'missing') return wrong(value, `Directory '${value}' does not exist.`)
     if (kind !== 'directory') return wrong(value, `'${value}' is not a directory.`)
   }
   const found: Issue[] = []
   for (const program of PROGRAMS) {
     const name = programName(document, program)
-    if ((await world.findExecutable(name, value)) === null)
+    if ((await probes.findExecutable(name, value)) === null)
       found.push(...wrong(value, `does not contain '${name}' in '${value || '$PATH'}'`))
   }
   const refusal = tooOld('its postgres', (await programVersion(context)) ?? '')
@@ -53,16 +53,16 @@ type Content =
   | { readonly kind: 'cluster'; readonly major: string; readonly programMajor: string | null; readonly hasWal: boolean }
 
 async function contentAt(path: string, context: Context): Promise<Content> {
-  const { world } = context
-  const kind = await world.kind(path)
+  const { probes } = context
+  const kind = await probes.kind(path)
   if (kind !== 'directory') return { kind: kind === 'missing' ? 'nothing' : 'no directory' }
-  const major = (await world.read(join(path, 'PG_VERSION')))?.trim()
+  const major = (await probes.read(join(path, 'PG_VERSION')))?.trim()
   if (major !== undefined) {
-    const [programMajor, wal] = await Promise.all([programVersion(context), world.kind(join(path, 'pg_wal'))])
+    const [programMajor, wal] = await Promise.all([programVersion(context), probes.kind(join(path, 'pg_wal'))])
     return { kind: 'cluster', major, programMajor, hasWal: wal === 'directory' }
   }
   // A new file system has `lost+found`, and may have hidden files.
-  const isUsed = (await world.entries(path)).some((name) => name !== 'lost+found' && !name.startsWith('.'))
+  const isUsed = (await probes.entries(path)).some((name) => name !== 'lost+found' && !name.startsWith('.'))
   return { kind: isUsed ? 'other files' : 'nothing' }
 }
 
@@ -92,8 +92,8 @@ function complaintAbout(content: Content): string | null {
 }
 
 /** Returns the major version as `PG_VERSION` spells it, or `null` if the program cannot be run. */
-export async function programVersion({ world, document }: Pick<Context, 'world' | 'document'>): Promise<string | null> {
-  const program = await world.findExecutable(programName(document, 'postgres'), configuredBinDir(document))
-  const printed = program === null ? null : await world.versionOf(program)
+export async function programVersion({ probes, document }: Pick<Context, 'probes' | 'document'>): Promise<string | null> {
+  const program = await probes.findExecutable(programName(document, 'postgres'), configuredBinDir(document))
+  const printed = program === null ? null : await probes.versionOf(program)
   return /\d+/.exec(printed ?? '')?.[0] ?? null
 }

@@ -42,7 +42,7 @@ const PROGRAMS = [
   'pg_amcheck',
 ]
 
-function world({
+function probes({
   listening = ['etcd:2379'],
   files = { '/bin': null },
   programs,
@@ -84,7 +84,7 @@ async function check(
 ): Promise<ValidationResult> {
   const { ignoreListenPort = false, print = false, env = {} } = options
   const files = { kind: async () => 'file' as const, list: async () => [], read: async () => text }
-  return runValidation({ configPath: '/p.yml', ignoreListenPort, print }, { env, files, world: world(machine) })
+  return runValidation({ configPath: '/p.yml', ignoreListenPort, print }, { env, files, probes: probes(machine) })
 }
 
 /** Replaces `what` in the valid configuration with `instead`, and returns the error lines. */

@@ -39,12 +39,12 @@ export interface ValidationResult {
 export interface ValidationDeps {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly files: ConfigFiles
-  readonly world: HostProbes
+  readonly probes: HostProbes
 }
 
 /** Runs `--validate-config`, prints the result and returns the exit code (spec configuration.md 9). */
 export async function validateConfiguration(request: ValidationRequest): Promise<number> {
-  const result = await runValidation(request, { env: process.env, files: realFiles, world: realHostProbes })
+  const result = await runValidation(request, { env: process.env, files: realFiles, probes: realHostProbes })
   process.stdout.write(result.stdout)
   process.stderr.write(result.stderr)
   return result.exitCode
@@ -63,15 +63,15 @@ export async function runValidation(request: ValidationRequest, deps: Validation
   )
     return failed(minimalProblems(local.document, configPath).map(printProblem))
   const tableIssues = await configurationIssues(local.document, {
-    world: deps.world,
+    probes: deps.probes,
     ignoreListenPort,
-    ownPorts: ignoreListenPort ? new Set() : await ownPorts(local.document, deps.world),
+    ownPorts: ignoreListenPort ? new Set() : await ownPorts(local.document, deps.probes),
     document: local.document,
   })
   // A witness runs no PostgreSQL, so of the further checks only those of its certificates apply.
   const found = [
-    ...(isWitness(local.document) ? [] : [...agentProblems(local), ...(await machineWarnings(local, deps.world))]),
-    ...(await certificateProblems(local, deps.world)),
+    ...(isWitness(local.document) ? [] : [...agentProblems(local), ...(await machineWarnings(local, deps.probes))]),
+    ...(await certificateProblems(local, deps.probes)),
   ]
   // A key that has an issue already is not reported a second time.
   const others = found.filter(({ key }) => !tableIssues.some(({ path }) => concernSameKey(path.join('.'), key)))
@@ -99,10 +99,10 @@ function agentProblems(local: LocalConfiguration): Problem<Finding['severity']>[
 
 async function certificateProblems(
   local: LocalConfiguration,
-  world: HostProbes,
+  probes: HostProbes,
 ): Promise<Problem<Finding['severity']>[]> {
   const uses = certificateUses(local.document)
-  const { findings } = judgeCertificates(uses, await readCertificateFiles(uses, (path) => world.read(path)), Date.now())
+  const { findings } = judgeCertificates(uses, await readCertificateFiles(uses, (path) => probes.read(path)), Date.now())
   return findings.map(({ key, kind, message }) => ({
     severity: kind === 'error' ? 'fatal' : 'warning',
     key,
