@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
 import { checkOwnFolder } from '../files/own-folder.ts'
-import { type PrivateFilePath, privateFilePath, usualFolder } from '../files/own-place.ts'
+import { type PrivateFilePath, privateFilePath, usualFolder } from '../files/private-path.ts'
 import type { Log } from '../ports/log.ts'
 
 /** A file system in memory comes first, so that a hung disk delays neither the renewal nor the guard. */

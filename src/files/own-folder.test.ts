@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path'
 import { after, beforeEach, test } from 'node:test'
 import { asServerUser, asStranger, needsRoot } from '../../test/support/other-user.ts'
 import { isPrivateFolder, ownFolder } from './own-folder.ts'
-import { privateFilePath } from './own-place.ts'
+import { privateFilePath } from './private-path.ts'
 
 /** This folder is world-writable and sticky, like `/tmp`. */
 let shared = ''

@@ -11,7 +11,7 @@ import { closeSync, constants, openSync, readlinkSync, rmSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { childEnvironment } from '../../cluster/connections/child-environment.ts'
-import { privateFilePath } from '../../files/own-place.ts'
+import { privateFilePath } from '../../files/private-path.ts'
 import { lowerChild } from '../../system/priority.ts'
 
 /**
