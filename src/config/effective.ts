@@ -11,19 +11,19 @@ import { isTruthy, textForm } from '../cluster/text/values.ts'
 import { bootstrapDcs } from './document-path.ts'
 import { type DynamicConfiguration, readDynamic } from './dynamic.ts'
 import { parametersMapping } from './enforced-parameters.ts'
-import { likelyMistakes } from './validation/likely-mistakes.ts'
 import { type LocalConfiguration, locate, type Source } from './local.ts'
 import { mergedDocument, validCitus } from './merged-document.ts'
 import { type Finding, Section } from './sections/section.ts'
 import { bootstrapConfig } from './sections/section-bootstrap.ts'
 import { divergedWalConfig, journalConfig } from './sections/section-directories.ts'
+import { fenceConfig, watchdogConfig } from './sections/section-fencing.ts'
 import { logConfig } from './sections/section-log.ts'
 import { type Place, postgresqlConfig } from './sections/section-postgresql.ts'
 import { ctlConfig, restapiConfig } from './sections/section-restapi.ts'
 import { noStoreMessage, storeConfig, storePrefix } from './sections/section-store.ts'
 import { virtualIpConfig } from './sections/section-virtual-ip.ts'
-import { fenceConfig, watchdogConfig } from './sections/section-fencing.ts'
 import type { Config, Problem } from './types.ts'
+import { likelyMistakes } from './validation/likely-mistakes.ts'
 import { checkSecurity } from './validation/security.ts'
 import { unknownKeys } from './validation/unknown-keys.ts'
 
@@ -81,8 +81,7 @@ export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
 
 /** Adds the origin to the findings of the dynamic document, which is either the DCS or `bootstrap.dcs` in the file. */
 function dynamicProblems(findings: readonly Finding[], dynamic: JsonObject, local: LocalConfiguration): Problem[] {
-  if (dynamic === bootstrapDcs(local.document))
-    return findings.map((one) => withLocation(belowBootstrap(one), local))
+  if (dynamic === bootstrapDcs(local.document)) return findings.map((one) => withLocation(belowBootstrap(one), local))
   const file = 'dynamic configuration'
   return findings.map((one) => ({ ...withLocation(one, local), file: one.path.length === 0 ? null : file, line: null }))
 }

@@ -98,25 +98,14 @@ function originOf(
 }
 
 /** Sections that are in force whether they are written or not. */
-const ALWAYS_IN_FORCE = [
-  'log',
-  'restapi',
-  'ctl',
-  'postgresql',
-  'watchdog',
-  'fence',
-  'journal',
-  'diverged_wal',
-  'tags',
-]
+const ALWAYS_IN_FORCE = ['log', 'restapi', 'ctl', 'postgresql', 'watchdog', 'fence', 'journal', 'diverged_wal', 'tags']
 
 /** Returns the defaults from the settings table (`KEYS`) that apply to this document. The agent has already merged its other defaults into it. */
 function defaultsOf(document: JsonObject): JsonObject {
   return KEYS.reduce<JsonObject>((known, { path, default: value }) => {
     const [first = '', ...names] = path.replace(`${DYNAMIC}.`, '').split('.')
     const isDynamic = path.startsWith(`${DYNAMIC}.`)
-    const isSectionInForce =
-      names.length === 0 || first in document || ALWAYS_IN_FORCE.includes(first)
+    const isSectionInForce = names.length === 0 || first in document || ALWAYS_IN_FORCE.includes(first)
     // A path with `<name>` is only a pattern. The defaults of cluster-wide server parameters depend on the server's version, and are already in the
     // document. Those of `standby_cluster` are not shown.
     const isLeftOut = path.includes('<') || names[0] === 'parameters' || (isDynamic && first === 'standby_cluster')

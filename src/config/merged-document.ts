@@ -75,10 +75,7 @@ function postgresqlSection(
 
 function knownUserKeys(authentication: JsonObject): JsonObject {
   return Object.fromEntries(
-    Object.entries(authentication).map(([user, keys]) => [
-      user,
-      isObject(keys) ? onlyKeys(keys, USER_KEYS) : keys,
-    ]),
+    Object.entries(authentication).map(([user, keys]) => [user, isObject(keys) ? onlyKeys(keys, USER_KEYS) : keys]),
   )
 }
 

@@ -101,7 +101,9 @@ export function choiceAfterReplacement(stored: JsonObject, proposed: JsonObject)
   if (hasOwnStandbyNames(proposed)) return proposed
   if (SETTINGS.synchronous_mode.read(stored[MODE]) === 'off') return { ...proposed, ...onlyKeys(stored, [ORIGIN]) }
   const isDefault = ORIGIN in stored && stored[ORIGIN] !== 'chosen'
-  return isDefault ? { ...withoutKeys(proposed, DETAILS), ...onlyKeys(stored, [MODE, ORIGIN, ...DETAILS]) } : converted(proposed)
+  return isDefault
+    ? { ...withoutKeys(proposed, DETAILS), ...onlyKeys(stored, [MODE, ORIGIN, ...DETAILS]) }
+    : converted(proposed)
 }
 
 /** Records in `result` that the patch has named or removed the mode, so that the default does not apply again. A saved copy chooses nothing. */
@@ -110,6 +112,7 @@ export function choiceAfterPatch(stored: JsonObject, patch: JsonObject, result: 
     patch[MODE] === null ? patch[ORIGIN] !== 'requested' : MODE in patch && ORIGIN in stored && !(ORIGIN in patch)
   if (isChoice) return { ...result, [ORIGIN]: 'chosen' }
   // The agents would overwrite the user's new list of standbys.
-  const hasNewStandbyNames = synchronousDefault(result) !== null && hasOwnStandbyNames(result) && !hasOwnStandbyNames(stored)
+  const hasNewStandbyNames =
+    synchronousDefault(result) !== null && hasOwnStandbyNames(result) && !hasOwnStandbyNames(stored)
   return hasNewStandbyNames ? { ...result, [MODE]: false, [ORIGIN]: 'chosen' } : result
 }

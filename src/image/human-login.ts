@@ -27,10 +27,7 @@ export const OWN_PAM_MODULE = 'pam_tokeninfo.so'
  * `PAM_OAUTH2` alone changes nothing. Earlier releases ignored it, so people in such clusters log in with passwords, which a PAM rule would send to
  * the URL in `PAM_OAUTH2` and then refuse.
  */
-export function readHumanLogin(
-  variables: Variables,
-  { facts, places, major }: Container,
-): HumanLogin {
+export function readHumanLogin(variables: Variables, { facts, places, major }: Container): HumanLogin {
   const pam = readPam(variables, facts)
   // Only one library is accepted. With several validators, PostgreSQL would refuse a pg_hba rule that names none of them, and would not start.
   const validator = variables.matching('OAUTH_VALIDATOR', /^[^\s"'\\#,]+$/, 'one library')
@@ -95,7 +92,10 @@ function readTokeninfo(variables: Variables, facts: ImageFacts): PamLine {
     'an absolute path without blanks or quotes',
   )
   if (Buffer.byteLength(options) <= TOKENINFO_MAX_BYTES && ONE_LINE.test(options) && TOKENINFO.test(options))
-    return { moduleAndArgs: `${OWN_PAM_MODULE} ${ca === null ? '' : `ca=${ca} `}${options}`, problem: facts.pamError ?? null }
+    return {
+      moduleAndArgs: `${OWN_PAM_MODULE} ${ca === null ? '' : `ca=${ca} `}${options}`,
+      problem: facts.pamError ?? null,
+    }
   // The error does not repeat the value, since its URL can have a password.
   const expected = `https://HOST/PATH FIELD [KEY=VALUE]..., in at most ${TOKENINFO_MAX_BYTES} bytes without ", \\ and #`
   return { moduleAndArgs: 'pam_deny.so', problem: `PAM_OAUTH2: expected ${expected}` }

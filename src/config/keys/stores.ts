@@ -22,7 +22,10 @@ const namedPort = mapping({ name: { check: string, mandatory: true }, port: { ch
 /** The sections `etcd3` and `etcd` have the same keys. */
 const etcd = (name: string, serviceName: string) =>
   section(name, 'agent', {
-    host: [`Address and port of one member of ${serviceName}; the others are learned from it.`, { check: reachable(2379) }],
+    host: [
+      `Address and port of one member of ${serviceName}; the others are learned from it.`,
+      { check: reachable(2379) },
+    ],
     hosts: ['Several of them, as a list or separated by commas.', { check: reachableHosts(2379) }],
     url: 'One of them as a URL.',
     proxy: 'URL of a proxy before it; members are not looked up.',

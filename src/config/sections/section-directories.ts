@@ -10,8 +10,12 @@ const JOURNAL_BYTES_MIN = 1024 * 1024
 /** Section `journal`. */
 export function journalConfig(journal: Section, dataDir: string, cwd: string): JournalConfig {
   const size = journal.integer('size')
-  if (size !== 0 && size < JOURNAL_BYTES_MIN) journal.warning('size', `is less than ${JOURNAL_BYTES_MIN} bytes, using ${JOURNAL_BYTES_MIN}`)
-  return { dir: outsideDataDir(journal, dataDir, 'journal', cwd), size: size <= 0 ? 0 : Math.max(size, JOURNAL_BYTES_MIN) }
+  if (size !== 0 && size < JOURNAL_BYTES_MIN)
+    journal.warning('size', `is less than ${JOURNAL_BYTES_MIN} bytes, using ${JOURNAL_BYTES_MIN}`)
+  return {
+    dir: outsideDataDir(journal, dataDir, 'journal', cwd),
+    size: size <= 0 ? 0 : Math.max(size, JOURNAL_BYTES_MIN),
+  }
 }
 
 const DAY_MS = 86_400_000

@@ -21,7 +21,9 @@ export function likelyMistakes(document: JsonObject): Finding[] {
     ...slashInScope(document),
     ...commaInName(document),
     ...missingPort(document),
-    ...[LOCAL_SECTION, ['bootstrap'], DYNAMIC_SECTION].flatMap((section) => ruleMistakes(document, [...section, 'pg_hba'])),
+    ...[LOCAL_SECTION, ['bootstrap'], DYNAMIC_SECTION].flatMap((section) =>
+      ruleMistakes(document, [...section, 'pg_hba']),
+    ),
     ...agentLockout(document),
   ]
 }

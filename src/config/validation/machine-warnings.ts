@@ -25,7 +25,10 @@ export async function machineWarnings(local: LocalConfiguration, probes: HostPro
     (await probes.findExecutable(programName(document, program), directory)) === null
   const rewind = USE_REWIND_PATHS.find((path) => isTruthy(at(document, path)))
   if (rewind && (await lacks('pg_rewind')))
-    add(rewind, `there is no ${programName(document, 'pg_rewind')} in ${directory || 'PATH'}: a former primary could not be rewound`)
+    add(
+      rewind,
+      `there is no ${programName(document, 'pg_rewind')} in ${directory || 'PATH'}: a former primary could not be rewound`,
+    )
   const major = Number(await programVersion({ probes, document }))
   const needed: readonly CheckingProgram[] = major >= AMCHECK_SINCE ? ['pg_waldump', 'pg_amcheck'] : ['pg_waldump']
   // Without `postgres` the whole installation is missing, which the check of `bin_dir` reports.

@@ -90,7 +90,10 @@ export function listen({
 }
 
 /** Reports a port that accepts connections. Those in `ownPorts` are exempt. */
-async function whyCannotListen({ hosts, port }: Address, { probes, ignoreListenPort, ownPorts }: Context): Promise<string | null> {
+async function whyCannotListen(
+  { hosts, port }: Address,
+  { probes, ignoreListenPort, ownPorts }: Context,
+): Promise<string | null> {
   if (ignoreListenPort || ownPorts.has(port)) return null
   const everywhere = hosts.includes('*') || hosts.includes('')
   for (const host of everywhere ? probes.localAddresses() : hosts) {

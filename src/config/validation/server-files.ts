@@ -92,7 +92,10 @@ function complaintAbout(content: Content): string | null {
 }
 
 /** Returns the major version as `PG_VERSION` spells it, or `null` if the program cannot be run. */
-export async function programVersion({ probes, document }: Pick<Context, 'probes' | 'document'>): Promise<string | null> {
+export async function programVersion({
+  probes,
+  document,
+}: Pick<Context, 'probes' | 'document'>): Promise<string | null> {
   const program = await probes.findExecutable(programName(document, 'postgres'), configuredBinDir(document))
   const printed = program === null ? null : await probes.versionOf(program)
   return /\d+/.exec(printed ?? '')?.[0] ?? null

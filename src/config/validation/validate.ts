@@ -102,7 +102,11 @@ async function certificateProblems(
   probes: HostProbes,
 ): Promise<Problem<Finding['severity']>[]> {
   const uses = certificateUses(local.document)
-  const { findings } = judgeCertificates(uses, await readCertificateFiles(uses, (path) => probes.read(path)), Date.now())
+  const { findings } = judgeCertificates(
+    uses,
+    await readCertificateFiles(uses, (path) => probes.read(path)),
+    Date.now(),
+  )
   return findings.map(({ key, kind, message }) => ({
     severity: kind === 'error' ? 'fatal' : 'warning',
     key,

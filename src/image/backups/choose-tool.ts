@@ -1,7 +1,7 @@
 import { BACKUP_TOOLS, type BackupToolName, parseBackupTool } from '../../cluster/settings/backup-plan.ts'
 import type { Variables } from '../variables.ts'
-import { pgBackRestArchive } from './pgbackrest.ts'
 import type { Archive, ArchiveRequest } from './location.ts'
+import { pgBackRestArchive } from './pgbackrest.ts'
 import { walGArchive } from './wal-g.ts'
 
 /** @returns `null` if no variable names a repository */

@@ -9,9 +9,9 @@ import { parseBackupTool } from '../../cluster/settings/backup-plan.ts'
 import { whyNotEnoughSpace } from '../../pg-tools/copy.ts'
 import { readArchived } from '../../pg-tools/read-archived.ts'
 import { strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
+import { markRestoredAsClone } from './clone-timeline.ts'
 import { fillAtomically } from './fill-atomically.ts'
 import { backupOnTargetTimeline, whyTimelineIsAmbiguous } from './target-timeline.ts'
-import { markRestoredAsClone } from './clone-timeline.ts'
 
 const TEXT = { type: 'string', default: '' } as const
 const SOURCE_OPTIONS = { tool: TEXT, scope: TEXT, major: TEXT, into: TEXT }

@@ -45,7 +45,11 @@ export interface Bucket {
 /** A variable with a whole URL takes precedence over one that names only a bucket. */
 const CLOUDS = [
   { kind: 's3', bucketVariables: ['WAL_S3_BUCKET'], urlVariables: ['WALG_S3_PREFIX', 'WALE_S3_PREFIX'] },
-  { kind: 'gs', bucketVariables: ['WAL_GS_BUCKET', 'WAL_GCS_BUCKET'], urlVariables: ['WALG_GS_PREFIX', 'WALE_GS_PREFIX'] },
+  {
+    kind: 'gs',
+    bucketVariables: ['WAL_GS_BUCKET', 'WAL_GCS_BUCKET'],
+    urlVariables: ['WALG_GS_PREFIX', 'WALE_GS_PREFIX'],
+  },
   { kind: 'azure', bucketVariables: [], urlVariables: ['WALG_AZ_PREFIX'] },
 ] as const
 

@@ -35,8 +35,15 @@ export async function whyTimelineIsAmbiguous(
  * @param cloneTargetTimeline empty if the user has not chosen
  * @returns the backup from which PostgreSQL can recover to `point`, or why there is none
  */
-export function backupOnTargetTimeline(facts: TimelineFacts, point: RecoveryPoint, cloneTargetTimeline: string): Backup | string {
-  const targetTimeline = cloneTargetTimeline === 'current' ? null : (parseTimeline(Number(cloneTargetTimeline)) ?? knownTimelines(facts)[0] ?? null)
+export function backupOnTargetTimeline(
+  facts: TimelineFacts,
+  point: RecoveryPoint,
+  cloneTargetTimeline: string,
+): Backup | string {
+  const targetTimeline =
+    cloneTargetTimeline === 'current'
+      ? null
+      : (parseTimeline(Number(cloneTargetTimeline)) ?? knownTimelines(facts)[0] ?? null)
   if (targetTimeline === null) return backupForPoint(facts.backups, point)
   const abandonedTimeline = cloneTargetTimeline === '' ? timelineAbandonedBefore(facts, targetTimeline, point) : null
   return abandonedTimeline === null
