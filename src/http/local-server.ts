@@ -3,7 +3,6 @@ import { readFile } from 'node:fs/promises'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { dirname, join } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
-import { readAtMost } from '../files/read.ts'
 
 export interface LocalService {
   /** With 0 the system chooses a free port. */
@@ -107,7 +106,18 @@ async function respond(
     method,
     path: decodeURIComponent(path),
     query: search,
-    body: (await readAtMost(request, BODY_BYTES_MAX)).toString(),
+    body: await bodyOf(request),
   })
   response.writeHead(status, { ...HEADERS, 'Content-Type': 'text/plain;charset=utf-8' }).end(body)
+}
+
+async function bodyOf(request: IncomingMessage): Promise<string> {
+  const chunks: Buffer[] = []
+  let size = 0
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    size += chunk.length
+    if (size > BODY_BYTES_MAX) throw new Error('the request is too large')
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks).toString('utf8')
 }
