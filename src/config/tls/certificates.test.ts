@@ -80,7 +80,7 @@ test('a wrong key, a wrong CA and a file without a certificate are reported', as
   const other = await newAuthority('orders CA', lasting(-1000, 1000))
   assert.deepEqual((await judge({ files: { '/s.key': other.key } })).said, ['error: /s.key is not the key of /s.crt'])
   assert.deepEqual((await judge({ files: { '/ca.crt': other.certificate } })).said, [
-    'doubt: /s.crt is not signed by a CA in /ca.crt',
+    'possible: /s.crt is not signed by a CA in /ca.crt',
   ])
   assert.match((await judge({ files: { '/s.crt': 'nonsense' } })).said.join(), /holds no certificate in PEM format/)
 })
