@@ -9,8 +9,8 @@ import { certificatesIn } from '../config/tls/certificates.ts'
 import type { KeyPair, Validity } from './x509.ts'
 
 /*
- * What `matriarch init` and `matriarchctl member` share when they write the files for a host: its name and address, the defaults for synchronous
- * mode, and its TLS certificate.
+ * What `matriarch init` and `matriarchctl member` share when they write the files for a host: its name and address, the variants of a member's
+ * file, and its TLS certificate.
  */
 
 export interface Host {
