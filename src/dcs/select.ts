@@ -6,7 +6,7 @@ import { createEtcd2 } from './etcd2/index.ts'
 import { createEtcd3 } from './etcd3/index.ts'
 import { createKubernetes, parseKubernetesOptions } from './kubernetes/index.ts'
 import { createRaft, parseRaftOptions } from './raft/index.ts'
-import type { Store, StoreDeps, StoreIdentity } from './tree/store.ts'
+import type { ParsedSection, Store, StoreDeps, StoreIdentity } from './tree/store.ts'
 import { createZooKeeper, parseZooKeeperOptions } from './zookeeper/index.ts'
 
 export type SelectOutcome =
@@ -15,35 +15,25 @@ export type SelectOutcome =
 
 /** Makes the adapter that the configuration asks for. Nothing is connected yet. */
 export function selectStore(config: StoreConfig, identity: StoreIdentity, deps: StoreDeps): SelectOutcome {
+  const create = <Options>(
+    parsed: ParsedSection<Options>,
+    adapter: (options: Options, identity: StoreIdentity, deps: StoreDeps) => Store,
+  ): SelectOutcome =>
+    parsed.kind === 'problems' ? parsed : { kind: 'store', store: adapter(parsed.options, identity, deps) }
   switch (config.kind) {
     case 'etcd':
-    case 'etcd3': {
-      const parsed = parseEtcdOptions(config.section, config.kind)
-      if (parsed.kind === 'problems') return parsed
-      const create = config.kind === 'etcd' ? createEtcd2 : createEtcd3
-      return { kind: 'store', store: create(parsed.options, identity, deps) }
-    }
-    case 'raft': {
-      const parsed = parseRaftOptions(config.section)
-      if (parsed.kind === 'problems') return parsed
-      return { kind: 'store', store: createRaft(parsed.options, identity, deps) }
-    }
-    case 'consul': {
-      const parsed = parseConsulOptions(config.section)
-      if (parsed.kind === 'problems') return parsed
-      return { kind: 'store', store: createConsul(parsed.options, identity, deps) }
-    }
-    case 'kubernetes': {
-      const parsed = parseKubernetesOptions(config.section)
-      if (parsed.kind === 'problems') return parsed
-      return { kind: 'store', store: createKubernetes(parsed.options, identity, deps) }
-    }
+      return create(parseEtcdOptions(config.section, config.kind), createEtcd2)
+    case 'etcd3':
+      return create(parseEtcdOptions(config.section, config.kind), createEtcd3)
+    case 'raft':
+      return create(parseRaftOptions(config.section), createRaft)
+    case 'consul':
+      return create(parseConsulOptions(config.section), createConsul)
+    case 'kubernetes':
+      return create(parseKubernetesOptions(config.section), createKubernetes)
     case 'exhibitor':
-    case 'zookeeper': {
-      const parsed = parseZooKeeperOptions(config.section, config.kind)
-      if (parsed.kind === 'problems') return parsed
-      return { kind: 'store', store: createZooKeeper(parsed.options, identity, deps) }
-    }
+    case 'zookeeper':
+      return create(parseZooKeeperOptions(config.section, config.kind), createZooKeeper)
     case null:
       return {
         kind: 'problems',

@@ -5,7 +5,7 @@ import { parseBody } from '../../src/api/body.ts'
 import { printYaml } from '../../src/config/yaml/yaml-print.ts'
 import { messageOf } from '../../src/ctl/errors.ts'
 import { jsonValue } from '../../src/ctl/sql/values.ts'
-import { clientUrls } from '../../src/dcs/etcd/bootstrap.ts'
+import { validUrls } from '../../src/dcs/etcd/members.ts'
 
 const LENGTH = 2 ** 22
 const LIMIT_MS = 60_000
@@ -18,7 +18,7 @@ const CASES: Readonly<Record<string, () => unknown>> = {
   'a PostgreSQL array of very many arrays': () => jsonValue(`{${many('{"\\""},')}{a}}`, 1009),
   'an error message with a very long run of spaces': () => messageOf(new Error(`a${many(' ')}b`)),
   'a YAML value with a very long run of spaces': () => printYaml({ a: `a:${many(' ')}b` }),
-  'a URL with a very long run of slashes': () => clientUrls([`http://x${many('/')}b`]),
+  'a URL with a very long run of slashes': () => validUrls([`http://x${many('/')}b`]),
 }
 
 for (const [title, work] of Object.entries(CASES))

@@ -43,8 +43,8 @@ test("Consul's answer to a transaction is classified by which operation failed a
   const table = [
     [answer(200, { Results: [{ KV: { ModifyIndex: 9 } }], Errors: null }), { kind: 'applied', revision: '9' }],
     [answer(200, { Results: [], Errors: null }), { kind: 'applied', revision: null }],
-    [failed(0, 'failed index check for key "x", current modify index 5 != 4'), { kind: 'conditions' }],
-    [failed(1, 'failed to lock key "x", lock is already held'), { kind: 'held' }],
+    [failed(0, 'failed index check for key "x", current modify index 5 != 4'), { kind: 'conditions-failed' }],
+    [failed(1, 'failed to lock key "x", lock is already held'), { kind: 'locked-by-other-session' }],
     [failed(0, 'Permission denied'), { kind: 'other', reason: 'Permission denied' }],
     [failed(1, 'invalid session "x"'), { kind: 'other', reason: 'invalid session "x"' }],
     [answer(200, 'half a docum'), { kind: 'other', reason: 'Consul answered 200 half a docum' }],
@@ -52,7 +52,7 @@ test("Consul's answer to a transaction is classified by which operation failed a
     [answer(409, '[]'), { kind: 'other', reason: 'Consul answered 409 []' }],
   ] as const
   for (const [given, expected] of table) assert.deepEqual(readVerdict(given, 1), expected, given.body)
-  assert.equal(readVerdict(failed(1, 'key "x" cannot be locked due to lock delay'), 1).kind, 'held-back')
+  assert.equal(readVerdict(failed(1, 'key "x" cannot be locked due to lock delay'), 1).kind, 'lock-delay')
 })
 
 test('a listing of keys is read with its revision, and an invalid answer does not count as an empty tree', () => {
@@ -63,8 +63,8 @@ test('a listing of keys is read with its revision, and an invalid answer does no
   )
   assert.deepEqual(listing?.revision, '7')
   assert.deepEqual(listing?.keys, [
-    { key: 'leader', revision: '5', to: { text: 'a', version: '5', session: 's' } },
-    { key: 'x', revision: '6', to: { text: '', version: '6', session: null } },
+    { key: 'leader', revision: '5', newValue: { text: 'a', version: '5', session: 's' } },
+    { key: 'x', revision: '6', newValue: { text: '', version: '6', session: null } },
   ])
   assert.deepEqual(readListing('/service/b/', answer(404, '')), { revision: '7', keys: [] })
   for (const odd of [answer(200, '<html>'), answer(403, ''), answer(404, '', ''), answer(200, {})]) {

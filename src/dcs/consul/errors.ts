@@ -2,6 +2,10 @@ import { type Meaning, usualMeaning } from '../../http/gateway.ts'
 
 /** Interprets Consul's error texts, because its status codes do not tell the errors apart (spec dcs.md 3.4). */
 
+export function answerText({ status, body }: { readonly status: number; readonly body: string }): string {
+  return `Consul answered ${status} ${body.slice(0, 200).trim()}`
+}
+
 /** Searches the whole text, because a Consul client agent puts one or more `rpc error making call: ` before the server's error. */
 export function isInvalidSession(text: string): boolean {
   return /invalid session(?! ttl)/i.test(text)

@@ -1,8 +1,8 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
-import type { Problem } from '../../config/types.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
 import { SectionReader } from '../section-reader.ts'
+import { type ParsedSection } from '../tree/store.ts'
 
 /** The parsed section `consul` (spec dcs.md 3.4). */
 export interface ConsulOptions {
@@ -25,18 +25,14 @@ export interface ServiceOptions {
   readonly checkServerName: string | null
 }
 
-export type ConsulOptionsOutcome =
-  | { readonly kind: 'options'; readonly options: ConsulOptions }
-  | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
-
 const DEFAULT_PORT = 8500
 const CONSISTENCIES = ['default', 'consistent', 'stale'] as const
 
 /** @param environment `CONSUL_HTTP_*` fills in what the section leaves out, as for every Consul client */
 export function parseConsulOptions(
   section: JsonObject,
-  environment: Readonly<Record<string, string | undefined>>,
-): ConsulOptionsOutcome {
+  environment: Readonly<Record<string, string | undefined>> = process.env,
+): ParsedSection<ConsulOptions> {
   const reader = new SectionReader(section, 'consul', DEFAULT_PORT)
   const secure = parseBool(environment['CONSUL_HTTP_SSL']) === true
   const scheme = reader.text('scheme') === null && secure ? 'https' : reader.protocol('scheme')

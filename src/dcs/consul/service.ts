@@ -1,5 +1,5 @@
-import { isObject, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import { parseJson, printJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Gateway } from '../../http/gateway.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
@@ -17,6 +17,12 @@ interface Deps {
   readonly options: () => ServiceOptions
   readonly closing: AbortSignal
 }
+
+type MemberKey = s.Output<typeof MemberKey>
+const MemberKey = s.lazy(() => {
+  const text = s.or(s.text, '')
+  return s.object({ state: text, role: text, conn_url: text, api_url: text })
+})
 
 type ServiceRequest = ReturnType<typeof deregistration> | NonNullable<ReturnType<typeof registration>>
 
@@ -54,7 +60,7 @@ export class ConsulService {
    * @param text the value of this member's key
    */
   update(text: string): void {
-    const request = this.#requestFor(parseJson(text))
+    const request = this.#requestFor(s.read(MemberKey, parseJson(text)))
     if (!request) {
       // Nothing is sent while the member is between roles or states, such as `starting`. Its health check fails meanwhile, so Consul may remove the
       // service. The next cycle therefore checks that the service is still registered.
@@ -116,16 +122,16 @@ export class ConsulService {
   }
 
   /** The request that fits the member key's content, or `null` if nothing is to be sent now. */
-  #requestFor(data: unknown): ServiceRequest | null {
+  #requestFor(member: MemberKey | null): ServiceRequest | null {
     const { scope, name, options, timing } = this.#deps
     const { register } = options()
-    if (!isObject(data)) return null
+    if (!member) return null
     const id = `${scope}/${name}`
     // A service that was never registered needs no deregistration.
     if (!register) return this.#accepted === null ? null : deregistration(id)
-    if (data['state'] === 'stopped') return deregistration(id)
-    if (data['state'] !== 'running' || !ROLES.includes(textForm(data['role']))) return null
-    return registration(id, this.#serviceName, data, options(), timing().ttlMs)
+    if (member.state === 'stopped') return deregistration(id)
+    if (member.state !== 'running' || !ROLES.includes(member.role)) return null
+    return registration(id, this.#serviceName, member, options(), timing().ttlMs)
   }
 }
 
@@ -148,15 +154,10 @@ function deregistration(id: string) {
 }
 
 /** Builds the registration from the member key, or returns `null` if that lacks a valid URL of PostgreSQL or of the REST API. */
-function registration(id: string, name: string, data: JsonObject, options: ServiceOptions, ttlMs: number) {
-  const url = (key: string): URL | null => {
-    const text = data[key]
-    return typeof text === 'string' && URL.canParse(text) ? new URL(text) : null
-  }
-  const server = url('conn_url')
-  const api = url('api_url')
-  if (!server || !api) return null
-  const role = textForm(data['role']).replaceAll('_', '-')
+function registration(id: string, name: string, member: MemberKey, options: ServiceOptions, ttlMs: number) {
+  if (!URL.canParse(member.conn_url) || !URL.canParse(member.api_url)) return null
+  const server = new URL(member.conn_url)
+  const role = member.role.replaceAll('_', '-')
   const body = {
     name,
     id,
@@ -166,7 +167,7 @@ function registration(id: string, name: string, data: JsonObject, options: Servi
     // `master` is kept beside `primary` for clients that look the primary up by that tag.
     tags: [...options.tags.toSorted(), role, ...(role === 'primary' ? ['master'] : [])],
     check: {
-      http: new URL(`/${role}`, api).href,
+      http: new URL(`/${role}`, member.api_url).href,
       interval: options.checkInterval,
       // Consul removes the service of a lost member once its check has failed for this long.
       DeregisterCriticalServiceAfter: `${(ttlMs / 1000) * 5}s`,

@@ -1,11 +1,11 @@
-import { isObject, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import { parseJson, printJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Answer, Gateway } from '../../http/gateway.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { DcsTiming, Lease } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
-import { durationMs, leastTtlMs } from './errors.ts'
+import { answerText, durationMs, leastTtlMs } from './errors.ts'
 
 /** `held`: this agent has a session, which lasts as `lease` says. `forbidden`: the ACL token lacks a right. */
 export type SessionOutcome =
@@ -32,6 +32,9 @@ const TTL_MULTIPLIER = 2
 const DELAY_SHARE = 0.1
 /** Consul's default for the minimum session TTL. */
 const USUAL_LEAST_TTL_MS = 10_000
+
+const Created = s.lazy(() => s.object({ ID: s.text }))
+const Renewed = s.lazy(() => s.goodItems(s.object({ TTL: s.or(s.anyText, '') })))
 
 interface SessionTerms {
   /** The TTL that is requested for the session. */
@@ -101,8 +104,7 @@ export class OwnSession {
       'persist',
     )
     if (answer.kind === 'answer' && answer.status === 200) {
-      const [session] = listIn(answer.body)
-      const ttlMs = durationMs(textForm(session?.['TTL']))
+      const ttlMs = durationMs(s.read(Renewed, parseJson(answer.body))?.[0]?.TTL ?? '')
       if (ttlMs > 0)
         return this.#recordRenewal(held.id, held.ttlMs, { sentAt: answer.sentAt, lastsMs: ttlMs * TTL_MULTIPLIER })
       return { kind: 'unknown', reason: 'the answer to the renewal of a session has no session in it' }
@@ -157,12 +159,12 @@ export class OwnSession {
       budget,
       'persist',
     )
-    const created = answer.kind === 'answer' && answer.status === 200 ? parseJson(answer.body) : null
-    if (isObject(created) && typeof created['ID'] === 'string' && answer.kind === 'answer') {
-      return this.#recordRenewal(created['ID'], ttlMs, { sentAt: answer.sentAt, lastsMs: ttlMs * TTL_MULTIPLIER })
-    }
+    if (answer.kind === 'unreachable') return failed(answer)
+    const created = answer.status === 200 ? s.read(Created, parseJson(answer.body)) : null
+    if (created)
+      return this.#recordRenewal(created.ID, ttlMs, { sentAt: answer.sentAt, lastsMs: ttlMs * TTL_MULTIPLIER })
     // Consul's refusal of a short TTL names its minimum, with which the session is then requested again.
-    const least = answer.kind === 'answer' ? leastTtlMs(answer.body) : null
+    const least = leastTtlMs(answer.body)
     if (least === null || least <= ttlMs) return failed(answer)
     log.warning(
       `Consul refuses a session TTL of ${ttlMs / 1000} s, so the agent uses Consul's minimum of ${least / 1000} s. A failover can take longer`,
@@ -180,13 +182,6 @@ export class OwnSession {
 
 function failed(answer: Answer): Exclude<SessionOutcome, { readonly kind: 'held' }> {
   if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
-  const reason = `Consul answered ${answer.status} ${answer.body.slice(0, 200).trim()}`
+  const reason = answerText(answer)
   return { kind: answer.status === 403 ? 'forbidden' : 'unknown', reason }
-}
-
-function listIn(body: string): readonly JsonObject[] {
-  const list = parseJson(body)
-  return Array.isArray(list)
-    ? (list as readonly unknown[]).filter((one): one is JsonObject => isObject(one as never))
-    : []
 }

@@ -11,6 +11,7 @@ import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Listing } from '../tree/cache.ts'
 import { type Sink, type Source, WATCH_DROPPED, type WatchEnd, watchFailure } from '../tree/mirror.ts'
 import { isNewer } from '../tree/revision.ts'
+import { answerText } from './errors.ts'
 import { pathOf, readListing } from './keys.ts'
 import type { ConsulOptions } from './options.ts'
 
@@ -48,12 +49,11 @@ export class PrefixSource implements Source {
     this.#deps = deps
   }
 
-  /** Whether the cached keys may be outdated, so that a reader has to call `list`. A watch of only the `URGENT` keys misses new WAL positions. */
-  get mustBeAsked(): boolean {
+  /** A watch of only the `URGENT` keys misses new WAL positions, so a reader then has to call `list`. */
+  get mayBeOutdated(): boolean {
     return this.#urgentWatch !== null && elapsedMs(this.#lastAt, this.#deps.clock.now()) > FRESH_MS
   }
 
-  /** Reads the whole tree, which is the key prefix `''`. With `persist`, the gateway retries on all servers until the budget is spent. */
   async list(budget: Budget): Promise<Listing | string> {
     if (!this.#last) return this.#listConsistently(budget)
     const answer = await this.#deps.gateway.call(this.#request('', {}), budget, 'persist')
@@ -155,7 +155,7 @@ export class PrefixSource implements Source {
   #acceptListing(answer: Answer): Listing | string {
     if (answer.kind === 'unreachable') return answer.reason
     const listing = readListing(this.#deps.prefix, answer)
-    if (!listing) return `Consul answered ${answer.status} ${answer.body.slice(0, 200).trim()}`
+    if (!listing) return answerText(answer)
     this.#lastAt = this.#deps.clock.now()
     if (!this.#last || !isRoutine(this.#last, listing)) {
       this.#significantChangeAt = this.#lastAt

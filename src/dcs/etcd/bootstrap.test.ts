@@ -5,8 +5,10 @@ import { expiredLimitsMs } from '../../../test/support/clocks.ts'
 import { budget, LogBook, systemClock } from '../../../test/support/real.ts'
 import { later } from '../../cluster/time.ts'
 import { NameCache } from '../../http/lookup.ts'
-import { type BootstrapDeps, bootstrapEndpoints, clientUrls, withoutDowngrade } from './bootstrap.ts'
+import { type BootstrapDeps, bootstrapEndpoints } from './bootstrap.ts'
+import { EtcdMember, withoutDowngrade } from './members.ts'
 import type { EndpointSource } from './options.ts'
+import { read } from '../../cluster/text/schema.ts'
 
 const NOWHERE: EndpointSource = { srv: null, srvSuffix: null, urls: [], host: null }
 
@@ -113,11 +115,12 @@ test('6.6 a name server that does not answer delays the search for etcd endpoint
 })
 
 test("entries of etcd's member list that are not http or https URLs are ignored", () => {
-  assert.deepEqual(clientUrls(['http://a:1', 'https://b:2/', 'unix://x', 'nonsense', 5, null]), [
+  const urlsOf = (clientURLs: unknown) => read(EtcdMember, { clientURLs })?.clientURLs
+  assert.deepEqual(urlsOf(['http://a:1', 'https://b:2/', 'unix://x', 'nonsense', 5, null]), [
     'http://a:1',
     'https://b:2',
   ])
-  assert.deepEqual(clientUrls('http://a:1'), [])
+  assert.deepEqual(urlsOf('http://a:1'), [])
 })
 
 test("if etcd's member list was fetched over TLS, its http URLs are not used", () => {

@@ -1,12 +1,14 @@
 /*
- * Finds the first etcd servers to talk to, from the configured URLs, a host name or DNS SRV records. It also cleans the URLs that etcd lists.
+ * Finds the first etcd servers to talk to, from the configured URLs, a host name or DNS SRV records.
  */
 import type { SrvRecord } from 'node:dns'
 import { errorText } from '../../cluster/text/error-text.ts'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { NameCache } from '../../http/lookup.ts'
 import { aborted, type Budget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
+import { EtcdMembers } from './members.ts'
 import type { EndpointSource } from './options.ts'
 import { type Candidate, planSearch, urlOf } from './search-plan.ts'
 
@@ -65,10 +67,8 @@ async function serversOf(candidate: Candidate, deps: BootstrapDeps, budget: Budg
 /** Asks etcd's peer ports for the client URLs. Each etcd server knows all the others, so one answer is enough. */
 async function askPeers(peers: readonly string[], { get }: BootstrapDeps, budget: Budget): Promise<readonly string[]> {
   for (const peer of peers) {
-    const members = parseJson((await get(`${peer}/members`, budget)) ?? '')
-    const urls = Array.isArray(members)
-      ? members.filter(isObject).flatMap((member) => clientUrls(member['clientURLs']))
-      : []
+    const members = s.read(EtcdMembers, parseJson((await get(`${peer}/members`, budget)) ?? '')) ?? []
+    const urls = members.flatMap(({ clientURLs }) => clientURLs)
     if (urls.length > 0) return urls
   }
   return []
@@ -84,22 +84,4 @@ async function inTime<T>({ signal }: Budget, lookup: Promise<readonly T[]>): Pro
 /** The host names in the configuration. Their cached addresses are dropped when no server answers. */
 export function namesIn({ urls, host }: EndpointSource): string[] {
   return [...urls.map((url) => new URL(url).hostname), ...(host ? [host.name] : [])]
-}
-
-/** URLs as a member list gives them, without a path. */
-export function clientUrls(value: unknown): string[] {
-  if (!Array.isArray(value)) return []
-  return value
-    .filter((url): url is string => typeof url === 'string' && /^https?:\/\//.test(url) && URL.canParse(url))
-    .map((url) => url.replace(/(?<!\/)\/+$/, ''))
-}
-
-/**
- * If etcd's member list was fetched over TLS, only its https URLs are used, whatever else the servers advertise. If it has none, `listedBy` is used,
- * the URL from which the list came.
- */
-export function withoutDowngrade(urls: readonly string[], listedBy: string): string[] {
-  if (urls.length === 0 || !listedBy.startsWith('https:')) return [...urls]
-  const secure = urls.filter((url) => url.startsWith('https:'))
-  return secure.length > 0 ? secure : [listedBy]
 }

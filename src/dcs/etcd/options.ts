@@ -1,8 +1,9 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy } from '../../cluster/text/values.ts'
-import type { Credentials, Problem } from '../../config/types.ts'
+import type { Credentials } from '../../config/types.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
 import { type HostAddress, SectionReader } from '../section-reader.ts'
+import { type ParsedSection } from '../tree/store.ts'
 
 /** Where to find etcd (spec dcs.md 3.1). The fields are tried in their order, and the first one that yields a server is used. */
 export interface EndpointSource {
@@ -23,14 +24,10 @@ export interface EtcdOptions {
   readonly tls: TlsClientFiles
 }
 
-export type OptionsOutcome =
-  | { readonly kind: 'options'; readonly options: EtcdOptions }
-  | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
-
 const DEFAULT_PORT = 2379
 
 /** @param sectionName `etcd3` or `etcd`, for messages */
-export function parseEtcdOptions(section: JsonObject, sectionName: string): OptionsOutcome {
+export function parseEtcdOptions(section: JsonObject, sectionName: string): ParsedSection<EtcdOptions> {
   const reader = new SectionReader(section, sectionName, DEFAULT_PORT)
   const scheme = reader.text('protocol')?.toLowerCase() === 'https' ? 'https' : 'http'
   const proxy = reader.url('proxy', scheme)

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { readFields } from '../../cluster/text/schema.ts'
+import { MemberList } from './members.ts'
 import { readReport, readVoters, votersUp } from './voters.ts'
 
 const server = (host: string, more = {}) => ({
@@ -8,7 +10,7 @@ const server = (host: string, more = {}) => ({
   ...more,
 })
 const urlsIn = (members: object[], listedBy = 'http://a:2379') =>
-  readVoters(JSON.parse(JSON.stringify(members)), listedBy)?.map(({ urls }) => urls.join()) ?? null
+  readVoters(readFields(MemberList, { members }).members, listedBy)?.map(({ urls }) => urls.join()) ?? null
 
 test('a learner is no voter, and a server that has never started is one', () => {
   const members = [server('a'), server('b', { isLearner: true }), server('c', { clientURLs: undefined })]
@@ -31,7 +33,7 @@ test('the voters are unknown behind a gRPC proxy, if TLS would be given up, and 
 test('a voter is up or down only by evidence about itself, and otherwise unknown', () => {
   const ids = [{ ID: '10' }, { id: 'b' }, { ID: '18446744073709551615' }]
   const listed = ['a', 'b', 'c'].map((host, i) => server(host, ids[i]))
-  const voters = readVoters(listed, 'http://a:2379') ?? assert.fail()
+  const voters = readVoters(readFields(MemberList, { members: listed }).members, 'http://a:2379') ?? assert.fail()
   const c = 'f'.repeat(16)
   const metrics = (id: string, role: 'leader' | 'follower' | 'alone', received: Record<string, string>): string =>
     [

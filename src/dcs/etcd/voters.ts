@@ -3,12 +3,11 @@
  * were lost.
  */
 import { hostOf } from '../../cluster/text/host-port.ts'
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { shortenBudget, timeLeftMs } from '../../http/budget.ts'
 import type { HttpClient } from '../../http/client.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Voter, Voters } from '../tree/store.ts'
-import { clientUrls } from './bootstrap.ts'
+import { type EtcdMember } from './members.ts'
 
 /** etcd advises at most seven voters, so a much longer list is not believed. */
 const VOTERS_MAX = 32
@@ -26,27 +25,19 @@ export interface ListedVoter {
  * @returns `null` if the list does not tell the servers apart. A gRPC proxy lists itself, without a peer URL, and servers may all advertise the
  * address of one load balancer.
  */
-export function readVoters(members: Json | undefined, listedBy: string): readonly ListedVoter[] | null {
-  if (!Array.isArray(members) || members.length === 0 || members.length > VOTERS_MAX) return null
-  const listed = members.filter(isObject).filter((member) => !member['isLearner'])
-  const all = listed.flatMap((member) => clientUrls(member['clientURLs']))
+export function readVoters(members: readonly EtcdMember[], listedBy: string): readonly ListedVoter[] | null {
+  if (members.length > VOTERS_MAX) return null
+  const listed = members.filter(({ isLearner }) => !isLearner)
+  const all = listed.flatMap(({ clientURLs }) => clientURLs)
   // A URL must belong to one server alone, and must use TLS if the list came over TLS.
   const isUsable = (url: string): boolean =>
     all.indexOf(url) === all.lastIndexOf(url) && (url.startsWith('https:') || !listedBy.startsWith('https:'))
-  const voters = listed.flatMap((member) => {
-    const [advertised, peerUrls] = [clientUrls(member['clientURLs']), clientUrls(member['peerURLs'])]
-    const urls = advertised.filter(isUsable)
-    return peerUrls.length === 0 || (urls.length === 0 && advertised.length > 0)
-      ? []
-      : [{ id: idOf(member), urls, peerUrls }]
+  const voters = listed.flatMap(({ ID, id, clientURLs, peerURLs }) => {
+    const urls = clientURLs.filter(isUsable)
+    if (peerURLs.length === 0 || (urls.length === 0 && clientURLs.length > 0)) return []
+    return [{ id: ID === null ? id : BigInt(ID).toString(16), urls, peerUrls: peerURLs }]
   })
   return voters.length === listed.length && voters.length > 0 ? voters : null
-}
-
-/** Version 3 of the API gives a decimal `ID`, and version 2 a hexadecimal `id`. */
-function idOf({ ID: decimal, id }: JsonObject): string {
-  if (typeof decimal === 'string' && /^\d+$/.test(decimal)) return BigInt(decimal).toString(16)
-  return typeof id === 'string' ? id : ''
 }
 
 /** What the server at `url` says about itself. `id` is `null` if the answer has no metrics, as behind a proxy that hides them. */
@@ -131,14 +122,8 @@ export function etcdVoters({ http, clock, endpoints, list }: Deps): Voters {
       if (states.includes(null)) {
         // A refused connection ends the first reading at once, and the leader's heartbeats need time to show.
         await clock.sleep(timeLeftMs(clock, firstBudget), budget.signal)
-        states = votersUp(
-          voters,
-          first,
-          await read(
-            first.map(({ url }) => url),
-            budget,
-          ),
-        )
+        const answering = first.map(({ url }) => url)
+        states = votersUp(voters, first, await read(answering, budget))
       }
       return voters.map(({ urls, peerUrls }, at): Voter => {
         const all = [...urls, ...peerUrls]

@@ -21,10 +21,10 @@ test('3.3 the meaning of an answer follows from its error code, not from its HTT
     [200, { action: 'get', node }, 'node'],
     [201, { action: 'create', node }, 'node'],
     [404, error(100), 'missing'],
-    [412, error(101), 'conditions'],
-    [412, error(105), 'conditions'],
-    [400, error(401), 'forgotten'],
-    [400, error(400), 'forgotten'],
+    [412, error(101), 'conditions-failed'],
+    [412, error(105), 'conditions-failed'],
+    [400, error(401), 'index-cleared'],
+    [400, error(400), 'index-cleared'],
     [403, error(102), 'forbidden'],
     [401, { message: 'Insufficient credentials' }, 'forbidden'],
     [500, error(300), 'unreadable'],
@@ -51,7 +51,7 @@ test('a listing contains every key below the prefix, including keys in subdirect
   assert.ok(typeof listing !== 'string')
   assert.equal(listing.revision, '9')
   assert.deepEqual(
-    new Map(listing.keys.map(({ key, revision, to }) => [key, [revision, to?.text]])),
+    new Map(listing.keys.map(({ key, revision, newValue }) => [key, [revision, newValue?.text]])),
     new Map([
       ['members/a', ['5', '{}']],
       ['leader', ['6', 'a']],

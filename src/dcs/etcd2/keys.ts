@@ -1,5 +1,6 @@
-import { type StoredValue, version } from '../../cluster/keys/stored.ts'
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { Answer, Request } from '../../http/gateway.ts'
 import type { Change, Listing } from '../tree/cache.ts'
 import type { Condition } from '../tree/tree.ts'
@@ -49,36 +50,55 @@ function asParameter(condition: Condition): readonly [string, string] {
   }
 }
 
+/** A key or a directory. A key without a `value` was deleted. */
+export type EtcdNode = s.Output<typeof EtcdNode>
+export const EtcdNode = s.lazy(() =>
+  s.object({
+    key: s.orNull(s.text),
+    value: s.orNull(s.text),
+    createdIndex: s.orNull(s.number),
+    modifiedIndex: s.orNull(s.number),
+    dir: s.flag,
+    /** The content of a directory, each an `EtcdNode` again. */
+    nodes: s.listOf(s.jsonObject),
+  }),
+)
+
+export const KeysAnswer = s.lazy(() =>
+  s.object({
+    node: s.orNull(EtcdNode),
+    errorCode: s.orNull(s.number),
+    message: s.or(s.text, ''),
+    cause: s.or(s.text, ''),
+    index: s.orNull(s.number),
+  }),
+)
+
+const ERROR = { keyNotFound: 100, compareFailed: 101, keyExists: 105, watcherCleared: 400, indexCleared: 401 } as const
+
 /** What the server has said about a request. */
 export type Verdict =
-  | { readonly kind: 'node'; readonly action: string; readonly node: JsonObject; readonly revision: string }
-  /** There is no such key. */
+  | { readonly kind: 'node'; readonly node: EtcdNode; readonly revision: string }
   | { readonly kind: 'missing'; readonly revision: string }
-  /** A condition does not hold. */
-  | { readonly kind: 'conditions' }
+  | { readonly kind: 'conditions-failed' }
   /** The awaited index is older than the 1,000 events that the server remembers. */
-  | { readonly kind: 'forgotten' }
+  | { readonly kind: 'index-cleared' }
   /** The server refuses the request, whatever the state of the keys. */
   | { readonly kind: 'forbidden'; readonly reason: string }
   | { readonly kind: 'unreadable'; readonly reason: string }
 
 export function readVerdict({ status, headers, body }: Answered): Verdict {
-  const document = parseJson(body)
+  const document = s.read(KeysAnswer, parseJson(body))
   const revision = headers['x-etcd-index'] ?? ''
-  if (isObject(document)) {
-    const { errorCode, message, cause, index, node, action } = document
-    if (status < 300 && isObject(node) && /^\d+$/.test(revision)) {
-      return { kind: 'node', action: typeof action === 'string' ? action : '', node, revision }
-    }
-    const reason = [message, cause]
-      .flatMap((text) => (typeof text === 'string' && text !== '' ? [text] : []))
-      .join(': ')
-    // etcd's error codes: 100 key not found, 101 comparison failed, 105 key exists, 400 watcher cleared, 401 event index cleared.
-    if (errorCode === 100 && typeof index === 'number') return { kind: 'missing', revision: String(index) }
-    if (errorCode === 101 || errorCode === 105) return { kind: 'conditions' }
-    if (errorCode === 400 || errorCode === 401) return { kind: 'forgotten' }
+  if (document) {
+    const { errorCode, message, cause, index, node } = document
+    if (status < 300 && node && /^\d+$/.test(revision)) return { kind: 'node', node, revision }
+    const reason = [message, cause].filter(Boolean).join(': ')
+    if (errorCode === ERROR.keyNotFound && index !== null) return { kind: 'missing', revision: String(index) }
+    if (errorCode === ERROR.compareFailed || errorCode === ERROR.keyExists) return { kind: 'conditions-failed' }
+    if (errorCode === ERROR.watcherCleared || errorCode === ERROR.indexCleared) return { kind: 'index-cleared' }
     if (status === 401) return { kind: 'forbidden', reason: `etcd refuses it to this user: ${reason}` }
-    if (typeof errorCode === 'number' && status < 500) return { kind: 'forbidden', reason: `etcd: ${reason}` }
+    if (errorCode !== null && status < 500) return { kind: 'forbidden', reason: `etcd: ${reason}` }
   }
   const reason =
     status === 404
@@ -99,31 +119,28 @@ export function readListing(prefix: string, answer: Answered): Listing | string 
     case 'forbidden':
     case 'unreadable':
       return verdict.reason
-    case 'conditions':
-    case 'forgotten':
+    case 'conditions-failed':
+    case 'index-cleared':
       return `etcd answered ${answer.status} to a read`
   }
 }
 
 /** Collects the keys below `root`, from directories of any depth. */
-function leaves(prefix: string, root: JsonObject): Change[] {
+function leaves(prefix: string, root: EtcdNode): Change[] {
   const found: Change[] = []
-  const unvisited: JsonObject[] = [root]
+  const unvisited = [root]
   for (let node = unvisited.pop(); node; node = unvisited.pop()) {
-    const nodes: Json | undefined = node['nodes']
-    if (Array.isArray(nodes)) for (const one of nodes as readonly Json[]) if (isObject(one)) unvisited.push(one)
-    const change = node['dir'] === true ? null : readNode(prefix, node)
+    for (const child of node.nodes) unvisited.push(s.readFields(EtcdNode, child))
+    const change = node.dir ? null : readNode(prefix, node)
     if (change) found.push(change)
   }
   return found
 }
 
-/** Reads a node of an answer. A node without a value was deleted. `null`: it is not a key of this cluster. */
-export function readNode(prefix: string, node: JsonObject): Change | null {
-  const { key, value, modifiedIndex } = node
-  if (typeof key !== 'string' || typeof modifiedIndex !== 'number' || !key.startsWith(prefix)) return null
+/** @returns `null` if the node is not a key of this cluster */
+export function readNode(prefix: string, { key, value, modifiedIndex }: EtcdNode): Change | null {
+  if (!key?.startsWith(prefix) || modifiedIndex === null) return null
   const revision = String(modifiedIndex)
-  const to: StoredValue | null =
-    typeof value === 'string' ? { text: value, version: version(revision), session: null } : null
-  return { key: key.slice(prefix.length), revision, to }
+  const newValue = value === null ? null : { text: value, version: version(revision), session: null }
+  return { key: key.slice(prefix.length), revision, newValue }
 }

@@ -1,6 +1,8 @@
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { Gateway } from '../../http/gateway.ts'
 import type { Budget } from '../../ports/clock.ts'
+import { MemberList } from '../etcd/members.ts'
 import { type ListedVoter, readVoters } from '../etcd/voters.ts'
 
 /** Only the list of version 3 of the API marks learners, so it comes first. etcd before 3.4 lacks that path, and has no learners. */
@@ -20,8 +22,7 @@ export function memberList(gateway: Gateway): (budget: Budget) => Promise<readon
       const answer = await access.http.request({ ...request, url: `${endpoint}${path}` }, budget)
       if (answer.kind === 'failed' || answer.status >= 500) break
       if (answer.status === 200) {
-        const document = parseJson(answer.body)
-        last = readVoters(isObject(document) ? document['members'] : null, endpoint)
+        last = readVoters(s.readFields(MemberList, parseJson(answer.body)).members, endpoint)
         break
       }
       refused += 1

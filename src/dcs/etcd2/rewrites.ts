@@ -1,11 +1,10 @@
 import { type Version, version } from '../../cluster/keys/stored.ts'
 import { KEYS } from '../../cluster/keys/view.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Request } from '../../http/gateway.ts'
 import type { Budget } from '../../ports/clock.ts'
 import { isNewer } from '../tree/revision.ts'
 import type { Write } from '../tree/tree.ts'
-import { pathOf, readVerdict, writeRequest } from './keys.ts'
+import { type EtcdNode, pathOf, readVerdict, writeRequest } from './keys.ts'
 import type { Parts } from './parts.ts'
 
 /** The key that changes before each rewrite of the leader key. It exists only once fast failover was armed. */
@@ -69,7 +68,7 @@ export class Rewrites {
     return rewritten !== null && isNewer(announced, rewritten) ? version(modified) : announced
   }
 
-  async #read(key: string, budget: Budget): Promise<JsonObject | null> {
+  async #read(key: string, budget: Budget): Promise<EtcdNode | null> {
     const { gateway, prefix } = this.#parts
     const request: Request = { method: 'GET', path: pathOf(prefix + key), query: { quorum: 'true' } }
     const answer = await gateway.call(request, budget, 'persist')
@@ -78,7 +77,6 @@ export class Rewrites {
   }
 }
 
-function indexOf(node: JsonObject | null, name: 'createdIndex' | 'modifiedIndex'): string | null {
-  const index = node?.[name]
-  return typeof index === 'number' ? String(index) : null
+function indexOf(node: EtcdNode | null, name: 'createdIndex' | 'modifiedIndex'): string | null {
+  return node?.[name]?.toString() ?? null
 }

@@ -2,7 +2,8 @@ import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Gateway } from '../../http/gateway.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
-import { type BootstrapDeps, bootstrapEndpoints, clientUrls, namesIn, withoutDowngrade } from '../etcd/bootstrap.ts'
+import { type BootstrapDeps, bootstrapEndpoints, namesIn } from '../etcd/bootstrap.ts'
+import { validUrls, withoutDowngrade } from '../etcd/members.ts'
 import type { EtcdOptions } from '../etcd/options.ts'
 
 interface Deps {
@@ -34,11 +35,19 @@ export class Servers {
     return this.#currentSearch
   }
 
-  /** Searches for servers again after ten times `ttl`, or when none answers. If none answers, their host names are resolved again too. */
-  refresh(noneAnswers: boolean): void {
-    const { clock, timing, closing, bootstrap } = this.#deps
-    if (!noneAnswers && elapsedMs(this.#searchedAt, clock.now()) < timing().ttlMs * 10) return
-    if (noneAnswers) bootstrap.names.expire(namesIn(this.#options.source))
+  searchIfDue(): void {
+    const { clock, timing } = this.#deps
+    if (elapsedMs(this.#searchedAt, clock.now()) >= timing().ttlMs * 10) this.#searchInBackground()
+  }
+
+  /** No server answers, so their host names are resolved again too. */
+  searchAfterFailure(): void {
+    this.#deps.bootstrap.names.expire(namesIn(this.#options.source))
+    this.#searchInBackground()
+  }
+
+  #searchInBackground(): void {
+    const { clock, timing, closing } = this.#deps
     void withBudget(clock, timing().retryTimeoutMs, closing, (budget) => this.find(budget))
   }
 
@@ -61,7 +70,7 @@ export class Servers {
     const asked = candidates.map(async (endpoint) => {
       const answer = await http.request({ method: 'GET', url: `${endpoint}/v2/machines`, headers }, budget)
       const isGood = answer.kind === 'response' && answer.status === 200
-      const urls = isGood ? clientUrls(answer.body.split(',').map((url) => url.trim())) : []
+      const urls = isGood ? validUrls(answer.body.split(',').map((url) => url.trim())) : []
       return urls.length > 0 ? withoutDowngrade(urls, endpoint) : Promise.reject(new Error('no list of members'))
     })
     return Promise.any(asked).catch(() => [])

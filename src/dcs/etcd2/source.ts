@@ -1,10 +1,9 @@
-import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Gateway } from '../../http/gateway.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Listing } from '../tree/cache.ts'
 import { type Sink, type Source, WATCH_DROPPED, type WatchEnd, watchFailure } from '../tree/mirror.ts'
-import { pathOf, readListing, readNode, readVerdict } from './keys.ts'
+import { type EtcdNode, pathOf, readListing, readNode, readVerdict } from './keys.ts'
 
 interface Deps {
   readonly gateway: Gateway
@@ -40,7 +39,7 @@ export class PrefixSource implements Source {
     while (!signal.aborted) {
       const event = await this.#nextEvent(lastRevision, signal)
       if (signal.aborted) break
-      if (event.kind === 'trouble') return watchFailure(event.reason)
+      if (event.kind === 'failed') return watchFailure(event.reason)
       const change = event.kind === 'event' ? readNode(prefix, event.node) : null
       if (change) {
         sink.changed([change])
@@ -61,19 +60,18 @@ export class PrefixSource implements Source {
     return withBudget(clock, timing().loopWaitMs * 1.5, signal, async (budget) => {
       const query = { wait: 'true', recursive: 'true', waitIndex: String(BigInt(lastRevision) + 1n) }
       const answer = await gateway.longPoll({ method: 'GET', path: pathOf(prefix), query }, budget)
-      if (budget.signal.aborted) return { kind: 'list' }
-      if (answer.kind === 'unreachable') return { kind: 'trouble', reason: answer.reason }
+      if (budget.signal.aborted) return { kind: 'list-again' }
+      if (answer.kind === 'unreachable') return { kind: 'failed', reason: answer.reason }
       const verdict = readVerdict(answer)
       // When a directory is deleted, etcd reports only that, and not each key in it.
-      if (verdict.kind === 'node' && verdict.node['dir'] !== true) return { kind: 'event', node: verdict.node }
-      const isTrouble = verdict.kind === 'forbidden' || verdict.kind === 'unreadable'
-      return isTrouble ? { kind: 'trouble', reason: verdict.reason } : { kind: 'list' }
+      if (verdict.kind === 'node' && !verdict.node.dir) return { kind: 'event', node: verdict.node }
+      const hasFailed = verdict.kind === 'forbidden' || verdict.kind === 'unreadable'
+      return hasFailed ? { kind: 'failed', reason: verdict.reason } : { kind: 'list-again' }
     })
   }
 }
 
 type WaitResult =
-  | { readonly kind: 'event'; readonly node: JsonObject }
-  /** Everything has to be read again. */
-  | { readonly kind: 'list' }
-  | { readonly kind: 'trouble'; readonly reason: string }
+  | { readonly kind: 'event'; readonly node: EtcdNode }
+  | { readonly kind: 'list-again' }
+  | { readonly kind: 'failed'; readonly reason: string }

@@ -18,8 +18,7 @@ export type Attempt =
       readonly reason: string
       readonly sent: boolean
       readonly stale: boolean
-      /** The server did answer, but it is behind the Raft term that other servers have reported. */
-      readonly behind?: boolean
+      readonly hasOutdatedTerm?: boolean
     }
 
 export interface AttemptLimits extends HttpLimits {
@@ -27,10 +26,9 @@ export interface AttemptLimits extends HttpLimits {
 }
 
 interface Listener {
-  /** This is called for every good answer, which is a sign of life of that endpoint. */
-  readonly heard: (header: Header) => void
-  /** This is called when an answer comes from another etcd cluster than the earlier answers. */
-  readonly replaced: () => void
+  readonly onAnswer: (header: Header) => void
+  /** An answer comes from another etcd cluster than the earlier answers, or from a restored one. */
+  readonly onClusterReplaced: () => void
 }
 
 /**
@@ -69,9 +67,9 @@ export class Connection {
       return { kind: 'lost', reason: 'the answer is not what etcd answers', sent: true, stale: false }
     }
     // A streaming call, such as a keep-alive, wraps its answer in `result`.
-    const header = readHeader(answer['result'] ? (answer['result'] as JsonObject) : answer)
+    const header = readHeader(answer['result'] || answer)
     if (!this.accept(header)) {
-      return { kind: 'lost', reason: 'the server lags behind', sent: true, stale: false, behind: true }
+      return { kind: 'lost', reason: 'the server lags behind', sent: true, stale: false, hasOutdatedTerm: true }
     }
     return { kind: 'answer', answer, header, sentAt }
   }
@@ -113,9 +111,9 @@ export class Connection {
     if (isReplaced) {
       this.#log.warning(`The etcd cluster has changed: its id was ${known.clusterId}, now it is ${clusterId}`)
       this.token = null
-      this.#listener.replaced()
+      this.#listener.onClusterReplaced()
     }
-    this.#listener.heard(header)
+    this.#listener.onAnswer(header)
     return true
   }
 
@@ -124,7 +122,7 @@ export class Connection {
     this.#log.warning('All etcd servers have a lower term than before: the DCS was restored or replaced')
     this.#lastAccepted = { ...this.#lastAccepted, raftTerm: null }
     this.token = null
-    this.#listener.replaced()
+    this.#listener.onClusterReplaced()
   }
 
   #post(endpoint: string, path: string, body: JsonObject) {

@@ -57,20 +57,21 @@ const REAUTHENTICATE: readonly string[] = [
   ETCD_MESSAGES.authRevisionOld,
 ]
 
-/**
- * What an error answer means for the caller:
- * `elsewhere`: this server cannot serve now, but another one may, as after a transport error.
- * `later`: the same request may work after a pause.
- * `token`: the caller has to log in again and repeat the request.
- * `no`: the server has refused, and nothing was done.
- * `unclear`: the error is unknown, so the request may or may not have been carried out.
- */
-export type EtcdErrorClass = 'elsewhere' | 'later' | 'token' | 'no' | 'unclear'
+export type EtcdErrorClass =
+  /** This server cannot serve now, but another one may, as after a transport error. */
+  | 'elsewhere'
+  /** The same request may work after a pause. */
+  | 'later'
+  | 'needs-login'
+  /** Nothing was done. */
+  | 'refused'
+  /** The error is unknown, so the request may or may not have been carried out. */
+  | 'unclear'
 
 export function classifyEtcdError(error: ServerError): EtcdErrorClass {
-  if (needsToken(error)) return 'token'
+  if (needsToken(error)) return 'needs-login'
   // A full database has the code of "too many requests", but the error lasts until an operator disarms etcd's alarm.
-  if (error.message.includes(ETCD_MESSAGES.noSpace)) return 'no'
+  if (error.message.includes(ETCD_MESSAGES.noSpace)) return 'refused'
   switch (error.code) {
     case CODE.unavailable:
       return 'elsewhere'
@@ -78,13 +79,13 @@ export function classifyEtcdError(error: ServerError): EtcdErrorClass {
     case CODE.resourceExhausted:
       return 'later'
     case CODE.failedPrecondition:
-      return error.message === ETCD_MESSAGES.authenticationOff ? 'no' : 'later'
+      return error.message === ETCD_MESSAGES.authenticationOff ? 'refused' : 'later'
     case CODE.invalidArgument:
     case CODE.notFound:
     case CODE.permissionDenied:
     case CODE.outOfRange:
     case CODE.unauthenticated:
-      return 'no'
+      return 'refused'
     default:
       return 'unclear'
   }

@@ -10,12 +10,14 @@ import {
   timeLeftMs,
 } from '../../http/budget.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
+import { withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
+import { type RetryPolicy } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Attempt, Connection } from './connection.ts'
 import { classifyEtcdError, isLeaseNotFound, needsToken, type ServerError } from './errors.ts'
-import type { Session } from './session.ts'
-import { isRefreshDue, type Topology } from './topology.ts'
+import type { LoginSession } from './login.ts'
+import { type DiscoveryOptions, type Topology } from './topology.ts'
 import type { Header } from './wire.ts'
 
 /**
@@ -35,13 +37,14 @@ export type CallOutcome =
   | { readonly kind: 'error'; readonly error: ServerError; readonly doubtful: boolean }
   | { readonly kind: 'unreachable'; readonly reason: string; readonly doubtful: boolean }
 
-/** `persist`: pass over the endpoints again and again until the budget is spent; `once`: a single pass. */
-export type Effort = 'persist' | 'once'
+export function reasonOf(failure: { readonly error: ServerError } | { readonly reason: string }): string {
+  return 'error' in failure ? failure.error.message : failure.reason
+}
 
 interface Deps {
   readonly connection: Connection
   readonly topology: Topology
-  readonly session: Session
+  readonly session: LoginSession
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -66,7 +69,7 @@ export class Gateway {
     this.#deps = deps
   }
 
-  async call(path: string, body: JsonObject, budget: Budget, effort: Effort): Promise<CallOutcome> {
+  async call(path: string, body: JsonObject, budget: Budget, effort: RetryPolicy): Promise<CallOutcome> {
     this.#refreshWhenDue()
     const { clock, random } = this.#deps
     const call: CallState = { doubtful: false, wasSilent: false, reason: null, loginsTried: new Set() }
@@ -77,7 +80,8 @@ export class Gateway {
       if (!isCancelled(clock, budget)) this.#dropTokenAfterSilence(call)
       const pauseMs = pauses.next()
       if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
-      this.#rediscover(budget)
+      // The discovery may hang as well, so the retries never wait for it.
+      this.#discoverInBackground(timeLeftMs(clock, budget), { resolveNamesAgain: true })
       await clock.sleep(pauseMs, budget.signal)
     }
     if (!isCancelled(clock, budget)) this.#deps.onAllEndpointsFailed()
@@ -111,7 +115,6 @@ export class Gateway {
         if (endpoint !== topology.current) this.#moveTo(endpoint)
         return { ...attempt, doubtful }
       }
-      // `lost`: there is no usable answer. `sent` says that the request may have reached the server, and `behind` that its Raft term is outdated.
       if (attempt.kind === 'lost') {
         call.doubtful ||= attempt.sent
         call.wasSilent ||= attempt.sent
@@ -120,16 +123,14 @@ export class Gateway {
         if (call.reason === null || !cancelled) call.reason = `${endpoint}: ${attempt.reason}`
         if (cancelled) return null
         this.#logFailure(endpoint, attempt.reason)
-        if (attempt.behind) outdatedServers += 1
+        if (attempt.hasOutdatedTerm) outdatedServers += 1
         continue
       }
       call.reason = `${endpoint}: ${attempt.error.message}`
       if (!isLeaseNotFound(attempt.error)) this.#logFailure(endpoint, attempt.error.message)
-      // A final refusal (`no`) or a refused token ends the call. The next server is tried after an unknown error (`unclear`), or if this one cannot
-      // serve now (`elsewhere`). An error that may pass after a pause (`later`) ends this pass.
       switch (classifyEtcdError(attempt.error)) {
-        case 'no':
-        case 'token':
+        case 'refused':
+        case 'needs-login':
           return { kind: 'error', error: attempt.error, doubtful }
         case 'unclear':
         case 'elsewhere':
@@ -178,7 +179,6 @@ export class Gateway {
     const { connection, clock, session, log } = this.#deps
     const limits = { ...shortenBudget(clock, budget, timeShares.perTryMs), connectMs: timeShares.connectMs }
     let attempt = await connection.call(endpoint, path, body, limits)
-    // `stale`: the server had already closed this kept-alive connection.
     while (attempt.kind === 'lost' && attempt.stale) {
       call.doubtful = true
       attempt = await connection.call(endpoint, path, body, limits)
@@ -189,8 +189,8 @@ export class Gateway {
     call.loginsTried.add(attempt.error.message)
     const login = await session.login(budget, [endpoint])
     if (login.kind === 'unreachable')
-      return { kind: 'lost', reason: login.reason, sent: false, stale: false, behind: login.behind }
-    if (login.kind === 'wrong') log.error(login.text)
+      return { kind: 'lost', reason: login.reason, sent: false, stale: false, hasOutdatedTerm: login.hasOutdatedTerm }
+    if (login.kind === 'wrong-credentials') log.error(login.text)
     if (login.kind !== 'ready') return attempt
     return this.#tryEndpoint(endpoint, path, body, budget, timeShares, call)
   }
@@ -206,24 +206,17 @@ export class Gateway {
   /** Makes the server that has answered the first one to try, and looks up the cluster's servers again. */
   #moveTo(endpoint: string): void {
     this.#deps.topology.use(endpoint)
-    this.#discoverInBackground(this.#deps.timing().retryTimeoutMs, false)
+    this.#discoverInBackground(this.#deps.timing().retryTimeoutMs)
   }
 
   #refreshWhenDue(): void {
-    const { topology, clock, timing } = this.#deps
-    if (isRefreshDue(topology, clock.now(), timing().ttlMs)) this.#discoverInBackground(timing().retryTimeoutMs, false)
+    const { topology, timing } = this.#deps
+    if (topology.isRefreshDue(timing().ttlMs)) this.#discoverInBackground(timing().retryTimeoutMs)
   }
 
-  /** Starts a new discovery of the servers in the background. It may hang as well, so the retries of the call never wait for it. */
-  #rediscover(budget: Budget): void {
-    this.#discoverInBackground(timeLeftMs(this.#deps.clock, budget), true)
-  }
-
-  #discoverInBackground(forMs: number, resolvesNamesAgain: boolean): void {
+  #discoverInBackground(forMs: number, how?: DiscoveryOptions): void {
     const { clock, topology, closing } = this.#deps
-    const deadline = (clock.now() + forMs) as Instant
-    const time = clock.deadline(deadline, closing)
-    void topology.discover({ deadline, signal: time.signal }, resolvesNamesAgain).finally(time.done)
+    void withBudget(clock, forMs, closing, (budget) => topology.discover(budget, how))
   }
 }
 

@@ -1,6 +1,5 @@
-import type { JsonObject } from '../../cluster/text/json.ts'
 import type { NameServices } from '../etcd/names.ts'
-import { type EtcdOptions, parseEtcdOptions } from '../etcd/options.ts'
+import { type EtcdOptions } from '../etcd/options.ts'
 import { etcdVoters } from '../etcd/voters.ts'
 import type { Store, StoreDeps, StoreIdentity } from '../tree/store.ts'
 import { TreeDcs } from '../tree/tree-dcs.ts'
@@ -14,7 +13,6 @@ export function createEtcd3(
   deps: StoreDeps,
   services: NameServices = {},
 ): Store {
-  const parseSection = (section: JsonObject) => parseEtcdOptions(section, 'etcd3')
   const parts = assemble(options, identity, deps, services)
   const { http, clock, topology } = parts
   const voters = etcdVoters({
@@ -23,5 +21,5 @@ export function createEtcd3(
     endpoints: () => topology.endpoints,
     list: (budget) => topology.voters(budget),
   })
-  return Object.assign(new TreeDcs(new Etcd3Tree(parts, parseSection), identity, deps.log), { voters })
+  return Object.assign(new TreeDcs(new Etcd3Tree(parts), identity, deps.log), { voters })
 }

@@ -1,11 +1,14 @@
+import * as s from '../../cluster/text/schema.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { DcsTiming, Lease } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import { isLeaseNotFound, type ServerError } from './errors.ts'
 import type { Gateway } from './gateway.ts'
-import { readKeepAlive } from './kv.ts'
-import { encode, type Header, int64, type KeyValue, readKeyValues } from './wire.ts'
+import { encode, type Header, Int64, type KeyValue, Range } from './wire.ts'
+
+/** The TTL is in seconds, and 0 for a lease that has expired. */
+const LeaseAnswer = s.lazy(() => s.object({ ID: Int64, TTL: Int64 }))
 
 /** The lease as etcd last confirmed it. */
 export interface HeldLease extends Lease {
@@ -15,8 +18,8 @@ export interface HeldLease extends Lease {
 }
 
 export type LeaseOutcome =
-  /** `present` is the requested key as a linearizable read has shown it, or `null` if it does not exist. Only `refreshWithMajority` sets it. */
-  | ({ readonly kind: 'held'; readonly present?: KeyValue | null } & HeldLease)
+  /** `readBack` is the requested key as a linearizable read has shown it, or `null` if it does not exist. Only `refreshWithMajority` sets it. */
+  | ({ readonly kind: 'held'; readonly readBack?: KeyValue | null } & HeldLease)
   | { readonly kind: 'error'; readonly error: ServerError }
   | { readonly kind: 'unreachable'; readonly reason: string }
 
@@ -76,23 +79,12 @@ export class OwnLease {
   async refresh(budget: Budget): Promise<LeaseOutcome> {
     const held = this.#held
     if (!held) return this.#grantOnce(budget)
-    // With `persist`, the gateway tries the etcd servers in turn until the budget is spent.
     const outcome = await this.#gateway.call('/lease/keepalive', { ID: held.id }, budget, 'persist')
-    switch (outcome.kind) {
-      case 'unreachable':
-        return outcome
-      case 'error':
-        if (!isLeaseNotFound(outcome.error)) return outcome
-        break
-      case 'answer':
-        {
-          // etcd answers with the TTL in seconds, which is 0 for a lease that has expired.
-          const lastsMs = readKeepAlive(outcome.answer) * 1000
-          if (lastsMs > 0)
-            return this.#confirmed({ id: held.id, sentAt: outcome.sentAt, lastsMs, raftTerm: outcome.header.raftTerm })
-        }
-        break
-    }
+    if (outcome.kind === 'answer') {
+      const lastsMs = Number(s.readFields(LeaseAnswer, outcome.answer['result']).TTL) * 1000
+      const { sentAt, header } = outcome
+      if (lastsMs > 0) return this.#confirmed({ id: held.id, sentAt, lastsMs, raftTerm: header.raftTerm })
+    } else if (outcome.kind === 'unreachable' || !isLeaseNotFound(outcome.error)) return outcome
     this.#log.info('The lease has expired in the DCS, asking for a new one')
     this.forget(held.id)
     return this.#grantOnce(budget)
@@ -107,7 +99,7 @@ export class OwnLease {
       const read = await this.#gateway.call('/kv/range', { key: encode(key) }, budget, 'persist')
       if (read.kind !== 'answer') return read
       if (isKeepAliveConfirmed(held, read.header))
-        return { ...held, present: readKeyValues(read.answer['kvs'])[0] ?? null }
+        return { ...held, readBack: s.readFields(Range, read.answer).kvs[0] ?? null }
     }
   }
 
@@ -125,8 +117,8 @@ export class OwnLease {
     const body = { TTL: String(Math.ceil(ttlMs / 1000)) }
     const outcome = await this.#gateway.call('/lease/grant', body, budget, 'persist')
     if (outcome.kind !== 'answer') return outcome
-    const id = int64(outcome.answer['ID'])
-    const lastsMs = Number(int64(outcome.answer['TTL'])) * 1000
+    const { ID: id, TTL } = s.readFields(LeaseAnswer, outcome.answer)
+    const lastsMs = Number(TTL) * 1000
     if (id === '0' || lastsMs <= 0)
       return { kind: 'unreachable', reason: 'the answer to a lease request has no lease in it' }
     const held = { id, sentAt: outcome.sentAt, lastsMs, raftTerm: outcome.header.raftTerm }

@@ -1,19 +1,17 @@
-/*
- * Reads a cluster's keys from etcd v3. Every request is made with the effort `persist`: it tries the endpoints again and again until the deadline. A
- * result that is a string is the reason for a failure.
- */
+// Reads a cluster's keys from etcd v3.
 import { version } from '../../cluster/keys/stored.ts'
 import { KEYS } from '../../cluster/keys/view.ts'
-import type { Json, JsonObject } from '../../cluster/text/json.ts'
-import { isObject } from '../../cluster/text/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
 import type { Change, Listing } from '../tree/cache.ts'
 import { isKnownKey, SINGLE_KEYS } from '../tree/known-keys.ts'
 import type { Keys } from '../tree/tree.ts'
 import type { CallOutcome, Gateway } from './gateway.ts'
-import { rangeOfPrefix } from './kv.ts'
-import { encode, type KeyValue, readKeyValues } from './wire.ts'
+import { reasonOf } from './gateway.ts'
+import { rangeOfPrefix, TransactionAnswer } from './kv.ts'
+import { encode, type KeyValue, Range } from './wire.ts'
 
 /** The most ranges that go into one request. Servers allow 128 by default. */
 const RANGES_MAX = 100
@@ -23,7 +21,7 @@ export function asChange(prefix: string, { key, value, modRevision, lease }: Key
   return {
     key: key.slice(prefix.length),
     revision: modRevision,
-    to: { text: value, version: version(modRevision), session: lease },
+    newValue: { text: value, version: version(modRevision), session: lease },
   }
 }
 
@@ -48,14 +46,14 @@ export async function readEverything(gateway: Gateway, prefix: string, budget: B
   if (listed.kind !== 'done') return listed
   const { revision, names } = listed.value
   const wanted = names.filter((key) => isKnownKey(key.slice(prefix.length).replace(/^\d+\//, '')))
-  const keys = new Map<string, NonNullable<Change['to']>>()
+  const keys = new Map<string, NonNullable<Change['newValue']>>()
   for (let i = 0; i < wanted.length; i += RANGES_MAX) {
     const ranges = wanted.slice(i, i + RANGES_MAX).map((key) => ({ key: encode(key), revision }))
     const outcome = await readRanges(gateway, ranges, budget)
     if (outcome.kind !== 'answer') return { kind: 'unknown', reason: reasonOf(outcome) }
     for (const kv of keyValuesIn(outcome.answer)) {
-      const { key, to } = asChange(prefix, kv)
-      if (to) keys.set(key, to)
+      const { key, newValue } = asChange(prefix, kv)
+      if (newValue) keys.set(key, newValue)
     }
   }
   return { kind: 'done', value: keys }
@@ -69,7 +67,7 @@ export async function readNames(
 ): Promise<StoreOutcome<{ readonly revision: string; readonly names: readonly string[] }>> {
   const listed = await gateway.call('/kv/range', { ...rangeOfPrefix(prefix), keys_only: true }, budget, 'persist')
   if (listed.kind !== 'answer') return { kind: 'unknown', reason: reasonOf(listed) }
-  const names = readKeyValues(listed.answer['kvs']).map(({ key }) => key)
+  const names = s.readFields(Range, listed.answer).kvs.map(({ key }) => key)
   return { kind: 'done', value: { revision: listed.header.revision, names } }
 }
 
@@ -78,14 +76,5 @@ function readRanges(gateway: Gateway, ranges: readonly JsonObject[], budget: Bud
 }
 
 function keyValuesIn(answer: JsonObject): KeyValue[] {
-  const responses: Json | undefined = answer['responses']
-  if (!Array.isArray(responses)) return []
-  return (responses as readonly Json[]).flatMap((response) => {
-    const range = isObject(response) ? response['response_range'] : null
-    return isObject(range) ? readKeyValues(range['kvs']) : []
-  })
-}
-
-function reasonOf(outcome: Exclude<CallOutcome, { readonly kind: 'answer' }>): string {
-  return outcome.kind === 'error' ? outcome.error.message : outcome.reason
+  return s.readFields(TransactionAnswer, answer).responses.flatMap(({ response_range }) => response_range?.kvs ?? [])
 }

@@ -1,8 +1,9 @@
-import { isObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import { type BootstrapDeps, bootstrapEndpoints, clientUrls, namesIn, withoutDowngrade } from '../etcd/bootstrap.ts'
+import { type BootstrapDeps, bootstrapEndpoints, namesIn } from '../etcd/bootstrap.ts'
+import { MemberList, withoutDowngrade } from '../etcd/members.ts'
 import type { EtcdOptions } from '../etcd/options.ts'
 import { type ListedVoter, readVoters } from '../etcd/voters.ts'
 import type { Attempt, Connection } from './connection.ts'
@@ -17,12 +18,16 @@ export type DiscoveryOutcome =
   | { readonly kind: 'token-wanted'; readonly error: ServerError }
   | { readonly kind: 'nothing'; readonly reason: string }
 
+export interface DiscoveryOptions {
+  /** No server has answered, so the cached addresses of their names are dropped. */
+  readonly resolveNamesAgain?: boolean
+}
+
 interface Deps extends BootstrapDeps {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
-  /** The server in use has changed. */
-  readonly changed: () => void
+  readonly onEndpointChange: () => void
 }
 
 /**
@@ -66,8 +71,9 @@ export class Topology {
     return this.#current
   }
 
-  get refreshedAt(): Instant {
-    return this.#refreshedAt
+  /** The list of servers is refreshed after ten times `ttl`, even if nothing has failed (spec dcs.md 3.1). */
+  isRefreshDue(ttlMs: number): boolean {
+    return this.#current !== null && this.#deps.clock.now() >= later(this.#refreshedAt, ttlMs * 10)
   }
 
   /** Makes this the endpoint to which requests go. */
@@ -75,7 +81,7 @@ export class Topology {
     if (endpoint === this.#current) return
     this.#current = endpoint
     this.#deps.log.info(`Selected new etcd server ${endpoint}`)
-    this.#deps.changed()
+    this.#deps.onEndpointChange()
   }
 
   /** Moves on from a failed endpoint to the next one in the list. */
@@ -91,7 +97,7 @@ export class Topology {
     if (endpoint === null || this.#voters === null || this.#isListRefused) return this.#voters
     const attempt = await this.#list(endpoint, budget)
     this.#isListRefused = attempt.kind === 'error'
-    if (attempt.kind === 'answer') this.#voters = readVoters(attempt.answer['members'], endpoint)
+    if (attempt.kind === 'answer') this.#voters = readVoters(s.readFields(MemberList, attempt.answer).members, endpoint)
     return this.#voters
   }
 
@@ -103,26 +109,22 @@ export class Topology {
   /**
    * Asks the servers for the member list. All are asked in parallel and the first good answer is used, so a hung server costs no time. Only one
    * discovery runs at a time, and later callers share it.
-   * @param resolvesNamesAgain no server has answered, so the cached addresses of their names are dropped
    */
-  discover(budget: Budget, resolvesNamesAgain: boolean): Promise<DiscoveryOutcome> {
-    this.#runningDiscovery ??= this.#discover(budget, resolvesNamesAgain).finally(() => {
+  discover(budget: Budget, { resolveNamesAgain = false }: DiscoveryOptions = {}): Promise<DiscoveryOutcome> {
+    this.#runningDiscovery ??= this.#discover(budget, resolveNamesAgain).finally(() => {
       this.#runningDiscovery = null
     })
     return this.#runningDiscovery
   }
 
-  async #discover(budget: Budget, resolvesNamesAgain: boolean): Promise<DiscoveryOutcome> {
+  async #discover(budget: Budget, resolveNamesAgain: boolean): Promise<DiscoveryOutcome> {
     this.#refreshedAt = this.#deps.clock.now()
-    if (resolvesNamesAgain) this.#deps.names.expire(namesIn(this.#options.source))
+    if (resolveNamesAgain) this.#deps.names.expire(namesIn(this.#options.source))
     const configured = await bootstrapEndpoints(this.#options.source, this.#deps, budget)
     if (configured.length > 0) this.#configured = configured
     const candidates = [...new Set([...this.endpoints, ...configured])]
     if (candidates.length === 0) return { kind: 'nothing', reason: 'no endpoint is known' }
-    const outcome = this.#options.useProxies
-      ? await this.#askProxies(configured, budget)
-      : await this.#askMembers(candidates, budget)
-    return outcome
+    return this.#options.useProxies ? this.#askProxies(configured, budget) : this.#askMembers(candidates, budget)
   }
 
   async #askProxies(configured: readonly string[], budget: Budget): Promise<DiscoveryOutcome> {
@@ -144,7 +146,7 @@ export class Topology {
     return { kind: 'found' }
   }
 
-  async #askForMemberList(endpoint: string, budget: Budget): Promise<MemberList | Failed> {
+  async #askForMemberList(endpoint: string, budget: Budget): Promise<FoundServers | Failed> {
     const version = await this.#askVersion(endpoint, budget)
     if (version.kind !== 'dialect') return version
     this.#connection.apiPrefix = version.dialect.apiPrefix
@@ -159,13 +161,8 @@ export class Topology {
         if (needsToken(attempt.error)) return { kind: 'token-wanted', error: attempt.error }
         return { kind: 'nothing', reason: `${endpoint}: ${attempt.error.message}` }
       case 'answer': {
-        const members = attempt.answer['members']
-        // Learners are left out. If the list came over TLS, `withoutDowngrade` also leaves out the plain http URLs.
-        const urls = Array.isArray(members)
-          ? members.flatMap((member) =>
-              isObject(member) && !member['isLearner'] ? clientUrls(member['clientURLs']) : [],
-            )
-          : []
+        const { members } = s.readFields(MemberList, attempt.answer)
+        const urls = members.flatMap(({ isLearner, clientURLs }) => (isLearner ? [] : clientURLs))
         if (urls.length === 0) return { kind: 'nothing', reason: `${endpoint}: lists no member with a client URL` }
         return {
           kind: 'members',
@@ -178,7 +175,7 @@ export class Topology {
   }
 
   /** Goes on without etcd's member list, because some releases show it only to the user root. */
-  #withoutList(dialect: Dialect, { message }: ServerError): MemberList {
+  #withoutList(dialect: Dialect, { message }: ServerError): FoundServers {
     if (this.#current === null)
       this.#deps.log.warning(`etcd does not list its members (${message}): using the configured hosts`)
     return { kind: 'members', dialect, urls: this.#configured, voters: null }
@@ -217,7 +214,7 @@ export class Topology {
   }
 }
 
-interface MemberList {
+interface FoundServers {
   readonly kind: 'members'
   readonly dialect: Dialect
   readonly urls: readonly string[]
@@ -257,9 +254,4 @@ function shuffled(urls: string[], random: Random): string[] {
     ;[urls[i], urls[j]] = [urls[j] as string, urls[i] as string]
   }
   return urls
-}
-
-/** Whether the list of servers is due for a refresh although nothing has failed, which it is after ten times `ttl` (spec dcs.md 3.1). */
-export function isRefreshDue(topology: Topology, now: Instant, ttlMs: number): boolean {
-  return topology.current !== null && now >= later(topology.refreshedAt, ttlMs * 10)
 }

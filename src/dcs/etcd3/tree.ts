@@ -1,58 +1,34 @@
-import type { StoredValue } from '../../cluster/keys/stored.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Budget } from '../../ports/clock.ts'
-import type { DcsTiming, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
-import type { OptionsOutcome } from '../etcd/options.ts'
+import type { DcsTiming, StoreOutcome } from '../../ports/dcs.ts'
+import { parseEtcdOptions } from '../etcd/options.ts'
+import { readOutcomeOf } from '../tree/cache.ts'
+import { MirroredTree } from '../tree/mirrored-tree.ts'
 import type { StartOutcome } from '../tree/store.ts'
-import type { HeldKey, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
-import { waitForStore } from '../tree/waiting.ts'
+import type { HeldKey, Keys, ProlongOutcome, Tree, Write, WriteOutcome } from '../tree/tree.ts'
+import { reasonOf } from './gateway.ts'
 import type { Parts } from './parts.ts'
 import { readEverything, readKeys, readNames } from './reading.ts'
 
-/**
- * The tree of keys on etcd v3 by its JSON gateway. Only an agent has `parts.member`: its etcd lease, and its `mirror`, a cache of the keys that a
- * watch keeps current. A client such as `matriarchctl` has neither, and asks etcd each time.
- */
-export class Etcd3Tree implements Tree {
-  /** One write can check conditions on any keys of the tree, in an etcd transaction. */
+/** The tree of keys on etcd v3, by its JSON gateway. */
+export class Etcd3Tree extends MirroredTree<Parts> implements Tree {
   readonly atomic = 'tree'
-  readonly #parts: Parts
-  readonly #parseSection: (section: JsonObject) => OptionsOutcome
-
-  constructor(parts: Parts, parseSection: (section: JsonObject) => OptionsOutcome) {
-    this.#parts = parts
-    this.#parseSection = parseSection
-  }
-
-  /** The keys as the mirror has them, without a request; `null`: there is no usable mirror. */
-  get copy(): Keys | null {
-    const mirror = this.#parts.member?.mirror
-    return mirror?.ready ? mirror.cache.keys : null
-  }
 
   get session(): string | null {
-    return this.#parts.member?.lease.id ?? null
+    return this.parts.lease?.id ?? null
   }
 
-  start(signal: AbortSignal): Promise<StartOutcome> {
-    const { clock, log, timing } = this.#parts
-    return waitForStore('etcd', { clock, log, timing: timing.now }, signal, (budget) => this.#connect(budget))
-  }
-
-  /**
-   * Makes one attempt to find the servers, log in and get a lease. `stopped` is a failure that the caller may retry, and `fatal` one that it may not.
-   */
-  async #connect(budget: Budget): Promise<StartOutcome> {
-    const { topology, session, member, useProxies } = this.#parts
-    // With `false`, the cached addresses of the servers' names are kept.
-    let found = await topology.discover(budget, false)
+  /** Finds the servers, logs in and gets a lease. */
+  protected async connect(budget: Budget): Promise<StartOutcome> {
+    const { topology, session, lease, mirror, useProxies } = this.parts
+    let found = await topology.discover(budget)
     // `token-wanted`: etcd lists its servers only after a login. If credentials are configured, the adapter logs in even without that demand.
     if (found.kind === 'token-wanted' || (found.kind === 'found' && session.hasCredentials)) {
       const login = await session.login(budget)
-      if (login.kind === 'wrong') return { kind: 'fatal', text: login.text }
+      if (login.kind === 'wrong-credentials') return { kind: 'fatal', text: login.text }
       if (login.kind === 'not-configured') return { kind: 'stopped', reason: 'the server wants user name and password' }
       if (login.kind === 'unreachable') return { kind: 'stopped', reason: login.reason }
-      if (found.kind === 'token-wanted') found = await topology.discover(budget, false)
+      if (found.kind === 'token-wanted') found = await topology.discover(budget)
     }
     switch (found.kind) {
       case 'unsupported':
@@ -65,38 +41,27 @@ export class Etcd3Tree implements Tree {
       case 'found':
         break
     }
-    if (!member) return { kind: 'ready' }
-    const lease = await member.lease.ensure(budget)
-    if (lease.kind === 'error') return { kind: 'stopped', reason: lease.error.message }
-    if (lease.kind === 'unreachable') return { kind: 'stopped', reason: lease.reason }
+    const held = await lease?.ensure(budget)
+    if (held && held.kind !== 'held') return { kind: 'stopped', reason: reasonOf(held) }
     // With an etcd version whose watches cannot be used, the mirror is not started, and every `read` asks etcd.
-    if (topology.dialect.watches) member.mirror.start()
+    if (topology.dialect.watches) mirror?.start()
     return { kind: 'ready' }
   }
 
-  async read(budget: Budget): Promise<StoreOutcome<Keys>> {
-    const { member, topology, gateway, prefix, timing, useProxies } = this.#parts
-    if (!member || !topology.dialect.watches) {
-      const listing = await readKeys(gateway, prefix, budget)
-      if (typeof listing === 'string') return { kind: 'unknown', reason: listing }
-      // The listing has the form of changes, in which `to` is the key's value.
-      const keys = listing.keys.flatMap(({ key, to }): (readonly [string, StoredValue])[] => (to ? [[key, to]] : []))
-      return { kind: 'done', value: new Map(keys) }
-    }
-    const { mirror } = member
+  override async read(budget: Budget): Promise<StoreOutcome<Keys>> {
+    const { mirror, topology, gateway, prefix, timing, useProxies } = this.parts
+    if (!mirror || !topology.dialect.watches) return readOutcomeOf(await readKeys(gateway, prefix, budget))
     // A watch that has been silent for this long is no longer trusted. The limit is shorter with a proxy, which may stay up in front of a hung
     // server.
-    const watchSilenceMs = useProxies ? timing.now.loopWaitMs : timing.now.ttlMs
-    if (!(await mirror.whenCurrent(budget, watchSilenceMs))) return { kind: 'unknown', reason: mirror.trouble }
-    return { kind: 'done', value: mirror.cache.keys }
+    return mirror.read(budget, useProxies ? timing().loopWaitMs : timing().ttlMs)
   }
 
   readAll(budget: Budget): Promise<StoreOutcome<Keys>> {
-    return readEverything(this.#parts.gateway, this.#parts.prefix, budget)
+    return readEverything(this.parts.gateway, this.parts.prefix, budget)
   }
 
   async names(budget: Budget): Promise<StoreOutcome<readonly string[]>> {
-    const { gateway, prefix } = this.#parts
+    const { gateway, prefix } = this.parts
     const read = await readNames(gateway, prefix, budget)
     return read.kind === 'done'
       ? { kind: 'done', value: read.value.names.map((key) => key.slice(prefix.length)) }
@@ -104,57 +69,46 @@ export class Etcd3Tree implements Tree {
   }
 
   write(write: Write, budget: Budget): Promise<WriteOutcome> {
-    return this.#parts.writes.write(write, budget)
+    return this.parts.writes.write(write, budget)
   }
 
   /**
    * One keep-alive prolongs all keys of the lease. The cached keys show whether this key is bound to the lease, but the leader key is checked
    * with a linearizable read.
    */
-  async prolong(held: HeldKey, budget: Budget): Promise<KeepOutcome> {
-    const { member, prefix } = this.#parts
-    if (!member) return { kind: 'not-held' }
-    // With `always` the keep-alive is really sent, and the key is read back. Otherwise a recent keep-alive is enough.
-    const lease = await (held.always
-      ? member.lease.refreshWithMajority(prefix + held.key, budget)
-      : member.lease.ensure(budget))
-    if (lease.kind === 'error') return { kind: 'forbidden', reason: lease.error.message }
-    if (lease.kind === 'unreachable') return { kind: 'unknown', reason: lease.reason }
+  async prolong(held: HeldKey, budget: Budget): Promise<ProlongOutcome> {
+    const { lease, prefix } = this.parts
+    if (!lease) return { kind: 'not-held' }
+    const renewed = await (held.mustAskDcs
+      ? lease.refreshWithMajority(prefix + held.key, budget)
+      : lease.ensure(budget))
+    if (renewed.kind === 'error') return { kind: 'forbidden', reason: renewed.error.message }
+    if (renewed.kind === 'unreachable') return { kind: 'unknown', reason: renewed.reason }
     // Without a usable mirror, the caller's own knowledge of the key stands in for the cache.
-    const cached = member.mirror.ready ? member.mirror.cache.get(held.key) : held
-    const { id, sentAt, lastsMs, present } = lease
+    const cached = this.cachedKeys ? this.cachedKeys.get(held.key) : held
+    const { id, sentAt, lastsMs, readBack } = renewed
     if (cached?.text !== held.text || cached.session !== id) return { kind: 'not-held' }
-    // `present` is the key as `refreshWithMajority` has read it back, or `null` if it does not exist.
-    if (present !== undefined && (present?.value !== held.text || present.lease !== id)) return { kind: 'not-held' }
+    if (readBack !== undefined && (readBack?.value !== held.text || readBack.lease !== id)) return { kind: 'not-held' }
     return { kind: 'kept', lease: { sentAt, lastsMs } }
   }
 
   deleteAll(budget: Budget): Promise<WriteOutcome> {
-    return this.#parts.writes.deleteAll(budget)
+    return this.parts.writes.deleteAll(budget)
   }
 
-  /** Marks the mirror as outdated, so that the next read does not use it. */
-  contradict(why: string): void {
-    this.#parts.member?.mirror.contradict(why)
-  }
-
-  listen(listener: (event: StoreEvent) => void): void {
-    this.#parts.notify.listener = listener
-  }
-
-  configure(timing: DcsTiming): void {
-    this.#parts.timing.now = timing
-    this.#parts.member?.lease.configure(timing)
+  override configure(timing: DcsTiming): void {
+    super.configure(timing)
+    this.parts.lease?.configure(timing)
   }
 
   reload(section: JsonObject): void {
-    const parsed = this.#parseSection(section)
-    if (parsed.kind === 'options') this.#parts.session.setCredentials(parsed.options.credentials)
+    const parsed = parseEtcdOptions(section, 'etcd3')
+    if (parsed.kind === 'options') this.parts.session.setCredentials(parsed.options.credentials)
   }
 
   async close(): Promise<void> {
-    this.#parts.closing.abort()
-    await this.#parts.member?.mirror.close()
-    this.#parts.http.close()
+    this.parts.endBackgroundWork()
+    await this.parts.mirror?.close()
+    this.parts.http.close()
   }
 }

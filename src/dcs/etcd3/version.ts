@@ -1,5 +1,5 @@
-import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { isBelow } from '../../cluster/text/version-limit.ts'
+import { readVersions } from '../etcd/members.ts'
 
 /** What the version of an etcd cluster means for the adapter. */
 export interface Dialect {
@@ -23,10 +23,9 @@ const DIALECTS: readonly { readonly since: readonly number[]; readonly dialect: 
   { since: [3, 4], dialect: { apiPrefix: '/v3', watches: true, authenticates: true } },
 ]
 
-/** @param body of `GET /version`: `{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}` */
 export function readVersion(body: string): VersionOutcome {
-  const answer = parseJson(body)
-  const [server, agreed] = isObject(answer) ? [answer['etcdserver'], answer['etcdcluster']].map(parts) : []
+  const { etcdserver, etcdcluster } = readVersions(body)
+  const [server, agreed] = [etcdserver, etcdcluster].map(parts)
   if (!server) return { kind: 'unreadable' }
   // Requests may go to any member, so the version that all members have agreed on counts. A new cluster has none yet.
   const cluster = agreed ?? server
@@ -36,7 +35,7 @@ export function readVersion(body: string): VersionOutcome {
   return { kind: 'unsupported', text: `etcd3 needs etcd ${OLDEST_SERVER.join('.')} or later, but ${found}` }
 }
 
-function parts(version: unknown): number[] | null {
-  const match = typeof version === 'string' ? /^(\d+)\.(\d+)(?:\.(\d+))?/.exec(version) : null
+function parts(version: string): number[] | null {
+  const match = /^(\d+)\.(\d+)(?:\.(\d+))?/.exec(version)
   return match ? [Number(match[1]), Number(match[2]), Number(match[3] ?? 0)] : null
 }

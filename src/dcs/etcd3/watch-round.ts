@@ -6,15 +6,15 @@ import type { Change } from '../tree/cache.ts'
 import { type Sink, WATCH_DROPPED, type WatchEnd, watchFailure } from '../tree/mirror.ts'
 import type { Connection } from './connection.ts'
 import { needsToken, readServerError, type ServerError } from './errors.ts'
+import type { LoginSession } from './login.ts'
 import { asChange } from './reading.ts'
-import type { Session } from './session.ts'
 import type { Topology } from './topology.ts'
 import { type KeyEvent, readWatch, watchRequest } from './watch.ts'
 
 export interface WatchDeps {
   readonly connection: Connection
   readonly topology: Topology
-  readonly session: Session
+  readonly session: LoginSession
   readonly clock: Clock
   readonly log: Log
   readonly timing: () => DcsTiming
@@ -92,5 +92,5 @@ async function readRefusal(status: number, chunks: AsyncIterable<string>): Promi
 
 function changeOf(prefix: string, event: KeyEvent): Change {
   if (event.kind === 'put') return asChange(prefix, event.kv)
-  return { key: event.key.slice(prefix.length), revision: event.modRevision, to: null }
+  return { key: event.key.slice(prefix.length), revision: event.modRevision, newValue: null }
 }

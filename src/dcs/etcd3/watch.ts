@@ -1,19 +1,12 @@
 // Builds the request for an etcd v3 watch on a cluster's keys, and parses the stream of JSON messages with which etcd answers.
 
+import * as v from 'valibot'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { HttpStream } from '../../http/client.ts'
 import { errorFrom, type ServerError, serverError } from './errors.ts'
 import { rangeOfPrefix } from './kv.ts'
-import {
-  decode,
-  type Header,
-  int64,
-  JsonDocuments,
-  type KeyValue,
-  nextRevision,
-  readHeader,
-  readKeyValue,
-} from './wire.ts'
+import { type Header, Int64, JsonDocuments, KeyValue, nextRevision, readHeader } from './wire.ts'
 
 /** One change as a watch reports it; keys are absolute. */
 export type KeyEvent =
@@ -53,39 +46,41 @@ export async function* readWatch(stream: HttpStream): AsyncGenerator<WatchMessag
   }
 }
 
+const WatchResult = s.lazy(() =>
+  s.snakeCase({
+    created: s.flag,
+    canceled: s.flag,
+    cancelReason: s.orNull(s.text),
+    compactRevision: Int64,
+    events: s.orNull(v.array(s.json)),
+  }),
+)
+/** The type is the name or the number of etcd's enum value. Any other event than a deletion is a put. */
+const Events = s.lazy(() => v.array(s.object({ type: s.orNull(v.picklist(['DELETE', 1])), kv: KeyValue })))
+
 /** Parses one message. One that cannot be read ends the watch, because it may have held a change. */
 export function readMessage(document: Json | undefined): WatchMessage {
   if (!isObject(document)) return ended('a message that is not a JSON object')
-  const result = document['result']
-  if (!isObject(result)) {
+  const { result = null } = document
+  const fields = s.read(WatchResult, result)
+  if (!fields) {
     return { kind: 'ended', error: errorFrom(document) ?? serverError('a message without a result'), compacted: false }
   }
-  const header = readHeader(result)
-  if (result['canceled'] === true) {
-    const reason = result['cancel_reason']
-    const compacted = int64(result['compact_revision']) !== '0'
-    const text =
-      typeof reason === 'string' ? reason : compacted ? 'the past was compacted away' : 'the watch was cancelled'
+  if (fields.canceled) {
+    const compacted = fields.compactRevision !== '0'
+    const text = fields.cancelReason ?? (compacted ? 'the past was compacted away' : 'the watch was cancelled')
     return { kind: 'ended', error: serverError(text), compacted }
   }
-  if (result['created'] === true) return { kind: 'created', header }
-  const events = result['events']
-  if (!Array.isArray(events)) return { kind: 'progress', header }
-  const changes = (events as readonly Json[]).map(readChange)
-  if (changes.some((change) => change === null)) return ended('an event that cannot be read')
-  return { kind: 'changes', header, changes: changes.filter((change) => change !== null) }
-}
-
-function readChange(event: Json): KeyEvent | null {
-  if (!isObject(event)) return null
-  const kv = readKeyValue(event['kv'])
-  if (!kv) return null
-  // The type is the name or the number of etcd's enum value. Any other event is a put.
-  if (event['type'] === 'DELETE' || event['type'] === 1) {
-    const raw = event['kv']
-    return { kind: 'delete', key: decode((raw as JsonObject)['key']), modRevision: kv.modRevision }
-  }
-  return { kind: 'put', kv }
+  const header = readHeader(result)
+  if (fields.created) return { kind: 'created', header }
+  if (!fields.events) return { kind: 'progress', header }
+  const changes = s
+    .read(Events, fields.events)
+    ?.map(
+      ({ type, kv }): KeyEvent =>
+        type === null ? { kind: 'put', kv } : { kind: 'delete', key: kv.key, modRevision: kv.modRevision },
+    )
+  return changes ? { kind: 'changes', header, changes } : ended('an event that cannot be read')
 }
 
 function ended(text: string): WatchMessage {

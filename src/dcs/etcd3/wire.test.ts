@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Json } from '../../cluster/text/json.ts'
+import { read } from '../../cluster/text/schema.ts'
 import { isNewer } from '../tree/revision.ts'
 import {
   decode,
   encode,
   firstDocument,
-  int64,
+  Int64,
   JsonDocuments,
+  KeyValue,
   nextRevision,
   prefixEnd,
   readHeader,
-  readKeyValue,
 } from './wire.ts'
 
 const end = (prefix: string): string => Buffer.from(prefixEnd(prefix), 'base64').toString('latin1')
@@ -24,9 +24,9 @@ test('3.2 the range of a prefix ends at the prefix with its last byte below 0xff
 })
 
 test('3.2 64-bit numbers keep every digit', () => {
-  assert.equal(int64('9041998779156735493'), '9041998779156735493')
-  assert.equal(int64(5), '5')
-  for (const odd of [undefined, null, '', 'x', '1.5', 2 ** 63, {}]) assert.equal(int64(odd as Json), '0')
+  assert.equal(read(Int64, '9041998779156735493'), '9041998779156735493')
+  assert.equal(read(Int64, 5), '5')
+  for (const odd of [undefined, null, '', 'x', '1.5', 2 ** 63, {}]) assert.equal(read(Int64, odd), '0')
   assert.equal(nextRevision('9223372036854775806'), '9223372036854775807')
   assert.ok(isNewer('10', '9') && isNewer('2', '1') && !isNewer('9', '10') && !isNewer('7', '7'))
 })
@@ -34,9 +34,14 @@ test('3.2 64-bit numbers keep every digit', () => {
 test('3.2 keys and values are UTF-8 in base64; missing fields are empty', () => {
   fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => decode(encode(text)) === text))
   const kv = { key: encode('/s/b/leader'), mod_revision: '8', lease: '9041998779156735493' }
-  assert.deepEqual(readKeyValue(kv), { key: '/s/b/leader', value: '', modRevision: '8', lease: '9041998779156735493' })
-  assert.equal(readKeyValue({ key: encode('x'), value: encode('y') })?.lease, null)
-  for (const odd of [undefined, null, 'x', [], {}, { value: 'eA==' }]) assert.equal(readKeyValue(odd as Json), null)
+  assert.deepEqual(read(KeyValue, kv), {
+    key: '/s/b/leader',
+    value: '',
+    modRevision: '8',
+    lease: '9041998779156735493',
+  })
+  assert.equal(read(KeyValue, { key: encode('x'), value: encode('y') })?.lease, null)
+  for (const odd of [undefined, null, 'x', [], {}, { value: 'eA==' }]) assert.equal(read(KeyValue, odd), null)
 })
 
 test('3.2 the header of an etcd answer is parsed, and its missing or malformed fields are treated as unknown', () => {

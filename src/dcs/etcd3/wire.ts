@@ -2,30 +2,57 @@
  * Encodes and decodes the messages of etcd's JSON gateway (spec dcs.md 3.2). Keys and values are in base64, 64-bit numbers are decimal text, and
  * fields that are zero, false or empty are left out. IDs and revisions stay text here, because they exceed what a JavaScript number holds exactly.
  */
+
+import * as v from 'valibot'
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
+
+/** A 64-bit number as decimal text; `0` where it is missing or something else. */
+export const Int64 = s.or(
+  s.parsed(s.text, (value) => {
+    if (typeof value === 'string') return /^-?\d+$/.test(value) ? value : null
+    return typeof value === 'number' && Number.isSafeInteger(value) ? String(value) : null
+  }),
+  '0',
+)
+const IdOrNull = s.orNull(v.pipe(Int64, v.notValue('0')))
+const Base64 = v.pipe(s.text, v.transform(decode))
 
 /** A key of etcd with its decoded value. */
-export interface KeyValue {
-  readonly key: string
-  readonly value: string
-  readonly modRevision: string
-  /** The decimal ID of the key's lease; `null` if it is bound to none. */
-  readonly lease: string | null
-}
+export type KeyValue = s.Output<typeof KeyValue>
+export const KeyValue = s.lazy(() =>
+  s.snakeCase({ key: Base64, value: s.or(Base64, ''), modRevision: Int64, lease: IdOrNull }),
+)
+
+/** The answer to `/kv/range`. */
+export const Range = s.lazy(() => s.object({ kvs: s.listOf(KeyValue) }))
 
 /** What every answer says about the server that gave it. */
-export interface Header {
-  readonly clusterId: string | null
-  readonly revision: string
-  readonly raftTerm: bigint | null
+export type Header = s.Output<typeof Header>
+const Header = s.lazy(() =>
+  s.snakeCase({
+    clusterId: IdOrNull,
+    revision: Int64,
+    raftTerm: s.orNull(
+      v.pipe(
+        Int64,
+        v.notValue('0'),
+        v.transform((term) => BigInt(term)),
+      ),
+    ),
+  }),
+)
+
+export function readHeader(answer: Json): Header {
+  return s.readFields(Header, isObject(answer) && answer['header'])
 }
 
 export function encode(text: string): string {
   return Buffer.from(text, 'utf8').toString('base64')
 }
 
-export function decode(value: Json | undefined): string {
-  return typeof value === 'string' ? Buffer.from(value, 'base64').toString('utf8') : ''
+export function decode(base64: string): string {
+  return Buffer.from(base64, 'base64').toString('utf8')
 }
 
 /**
@@ -42,40 +69,8 @@ export function prefixEnd(prefix: string): string {
   return Buffer.from([0]).toString('base64')
 }
 
-/** A 64-bit number as decimal text; `0` where it is missing or something else. */
-export function int64(value: Json | undefined): string {
-  if (typeof value === 'string' && /^-?\d+$/.test(value)) return value
-  return typeof value === 'number' && Number.isSafeInteger(value) ? String(value) : '0'
-}
-
 export function nextRevision(revision: string): string {
   return (BigInt(revision) + 1n).toString()
-}
-
-export function readHeader(answer: JsonObject): Header {
-  const header = isObject(answer['header']) ? answer['header'] : {}
-  const clusterId = int64(header['cluster_id'])
-  const term = int64(header['raft_term'])
-  return {
-    clusterId: clusterId === '0' ? null : clusterId,
-    revision: int64(header['revision']),
-    raftTerm: term === '0' ? null : BigInt(term),
-  }
-}
-
-export function readKeyValue(value: Json | undefined): KeyValue | null {
-  if (!isObject(value) || typeof value['key'] !== 'string') return null
-  const lease = int64(value['lease'])
-  return {
-    key: decode(value['key']),
-    value: decode(value['value']),
-    modRevision: int64(value['mod_revision']),
-    lease: lease === '0' ? null : lease,
-  }
-}
-
-export function readKeyValues(value: Json | undefined): KeyValue[] {
-  return Array.isArray(value) ? value.map(readKeyValue).filter((kv) => kv !== null) : []
 }
 
 /**

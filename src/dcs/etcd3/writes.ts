@@ -3,6 +3,7 @@ import { KEYS } from '../../cluster/keys/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
 import type { Mirror } from '../tree/mirror.ts'
+import { asOwnWrite, asOwnWrites, deletionsOf } from '../tree/mirror.ts'
 import type { Write, WriteOutcome } from '../tree/tree.ts'
 import { isLeaseNotFound } from './errors.ts'
 import type { CallOutcome, Gateway } from './gateway.ts'
@@ -11,101 +12,81 @@ import { type HeldLease, isKeepAliveConfirmed, type OwnLease } from './lease.ts'
 import { asChange } from './reading.ts'
 import { encode, type Header } from './wire.ts'
 
-/** The components that an agent has, and that a client such as `matriarchctl` lacks. */
-interface MemberParts {
-  readonly mirror: Mirror
-  readonly lease: OwnLease
+interface Deps {
+  readonly gateway: Gateway
+  readonly prefix: string
+  /** A client such as `matriarchctl` has neither a mirror nor a lease. */
+  readonly mirror: Mirror | null
+  readonly lease: OwnLease | null
 }
 
-/** `no-lease`: etcd says that the lease has expired. With `doubtful`, an earlier attempt got no answer, and may have been applied. */
-type Attempt = WriteOutcome | { readonly kind: 'no-lease'; readonly reason: string; readonly doubtful: boolean }
+type Attempt = WriteOutcome | { readonly kind: 'lease-expired'; readonly reason: string; readonly doubtful: boolean }
 
-/**
- * Writes and deletes keys in etcd. Each change is applied at once to the member's cache of the keys (`mirror`), and is announced to `ownWrites`
- * beforehand, so that its watch event does not wake the HA loop.
- */
+/** Writes and deletes keys in etcd. Each change is applied to the mirror at once. */
 export class Writes {
-  readonly #gateway: Gateway
-  readonly #prefix: string
-  readonly #member: MemberParts | null
+  readonly #deps: Deps
 
-  constructor(gateway: Gateway, prefix: string, member: MemberParts | null) {
-    this.#gateway = gateway
-    this.#prefix = prefix
-    this.#member = member
+  constructor(deps: Deps) {
+    this.#deps = deps
   }
 
-  /**
-   * Writes one key, or deletes it if `write.to` is `null`. With `onSession` the key is bound to this member's lease. If etcd says that the lease has
-   * expired, the write is repeated once with a new one.
-   */
+  /** If etcd says that this member's lease has expired, the write is repeated once with a new one. */
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
-    const lease = write.to?.onSession ? this.#member?.lease : undefined
-    if (!lease) return toWriteOutcome(await this.#attempt(write, null, budget))
+    const { mirror, lease } = this.#deps
+    const attempt = (held: HeldLease | null): Promise<Attempt> =>
+      asOwnWrite(mirror, write, () => this.#send(write, held, budget))
+    if (!lease || !write.newValue?.onSession) return toWriteOutcome(await attempt(null))
     for (let round = 1; ; round += 1) {
       const held = await (round === 1 ? lease.ensure(budget) : lease.refresh(budget))
       if (held.kind === 'error') return { kind: 'forbidden', reason: held.error.message }
       if (held.kind === 'unreachable') return { kind: 'unknown', reason: held.reason }
-      const outcome = await this.#attempt(write, held, budget)
-      if (round > 1 || outcome.kind !== 'no-lease') return toWriteOutcome(outcome)
+      const outcome = await attempt(held)
+      if (round > 1 || outcome.kind !== 'lease-expired') return toWriteOutcome(outcome)
       lease.forget(held.id)
     }
   }
 
   /** Deletes all keys of the cluster. */
-  async deleteAll(budget: Budget): Promise<WriteOutcome> {
-    const mirror = this.#member?.mirror
-    const keys = [...(mirror?.cache.keys.keys() ?? [])]
-    const endOwnWrites = keys.map((key) => mirror?.ownWrites.begin(key, null))
-    try {
-      const outcome = await this.#gateway.call('/kv/deleterange', rangeOfPrefix(this.#prefix), budget, 'persist')
+  deleteAll(budget: Budget): Promise<WriteOutcome> {
+    const { gateway, prefix, mirror } = this.#deps
+    const deletions = deletionsOf(mirror?.cache.keys)
+    return asOwnWrites(mirror, deletions, async () => {
+      const outcome = await gateway.call('/kv/deleterange', rangeOfPrefix(prefix), budget, 'persist')
       if (outcome.kind !== 'answer') return toWriteOutcome(failed(outcome))
       const { revision } = outcome.header
-      for (const key of keys) mirror?.applyOwnWrite({ key, revision, to: null })
+      for (const { key } of deletions) mirror?.applyOwnWrite({ key, revision, newValue: null })
       return { kind: 'applied', version: null, lease: null }
-    } finally {
-      for (const end of endOwnWrites) end?.()
-    }
+    })
   }
 
   /**
    * An attempt whose answer was lost counts as applied if the key already has the new value.
    * @param held the lease to which the key is bound
    */
-  async #attempt(write: Write, held: HeldLease | null, budget: Budget): Promise<Attempt> {
+  async #send(write: Write, held: HeldLease | null, budget: Budget): Promise<Attempt> {
+    const { gateway, prefix } = this.#deps
     const id = held?.id ?? null
-    const { to, effort } = write
-    const key = this.#prefix + write.key
-    const endOwnWrite = this.#member?.mirror.ownWrites.begin(write.key, to?.text ?? null)
-    try {
-      // `when` lists alternative sets of conditions, of which one must hold. An empty set always holds, so no transaction is needed.
-      if (write.when.some((conditions) => conditions.length === 0)) {
-        const outcome = to
-          ? await this.#gateway.call('/kv/put', put(key, to.text, id), budget, effort)
-          : await this.#gateway.call('/kv/deleterange', { key: encode(key) }, budget, effort)
-        if (outcome.kind !== 'answer') return failed(outcome)
-        return this.#applied(
-          write,
-          id,
-          await this.#leaseAfter(write, held, outcome.header, budget),
-          outcome.header.revision,
-        )
-      }
-      const outcome = await this.#gateway.call('/kv/txn', transaction(this.#prefix, write, id), budget, effort)
+    const { newValue, effort } = write
+    const key = prefix + write.key
+    // An empty set of conditions always holds, so no transaction is needed.
+    if (write.onlyIf.some((conditions) => conditions.length === 0)) {
+      const outcome = newValue
+        ? await gateway.call('/kv/put', put(key, newValue.text, id), budget, effort)
+        : await gateway.call('/kv/deleterange', { key: encode(key) }, budget, effort)
       if (outcome.kind !== 'answer') return failed(outcome)
       const lease = await this.#leaseAfter(write, held, outcome.header, budget)
-      const verdict = readTransactionResult(outcome)
-      if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
-      // The conditions did not hold, and `present` is the key as it is now. With `doubtful`, an earlier attempt got no answer and may have written
-      // it.
-      const { present } = verdict
-      if (outcome.doubtful && (to ? present?.value === to.text && present.lease === id : present === null)) {
-        return this.#applied(write, id, lease, present?.modRevision ?? verdict.revision)
-      }
-      return { kind: 'not-applied', present: present && asChange(this.#prefix, present).to, lease }
-    } finally {
-      endOwnWrite?.()
+      return this.#applied(write, id, lease, outcome.header.revision)
     }
+    const outcome = await gateway.call('/kv/txn', transaction(prefix, write, id), budget, effort)
+    if (outcome.kind !== 'answer') return failed(outcome)
+    const lease = await this.#leaseAfter(write, held, outcome.header, budget)
+    const verdict = readTransactionResult(outcome)
+    if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
+    const { present } = verdict
+    if (outcome.doubtful && (newValue ? present?.value === newValue.text && present.lease === id : present === null)) {
+      return this.#applied(write, id, lease, present?.modRevision ?? verdict.revision)
+    }
+    return { kind: 'not-applied', present: present && asChange(prefix, present).newValue, lease }
   }
 
   /**
@@ -116,13 +97,13 @@ export class Writes {
     if (!held) return null
     if (key !== KEYS.leader || isKeepAliveConfirmed(held, written))
       return { sentAt: held.sentAt, lastsMs: held.lastsMs }
-    const again = await this.#member?.lease.refreshWithMajority(this.#prefix + key, budget)
+    const again = await this.#deps.lease?.refreshWithMajority(this.#deps.prefix + key, budget)
     return again?.kind === 'held' && again.id === held.id ? { sentAt: again.sentAt, lastsMs: again.lastsMs } : null
   }
 
-  #applied({ key, to }: Write, session: string | null, lease: Lease | null, revision: string): WriteOutcome {
-    const stored = to && { text: to.text, version: version(revision), session }
-    this.#member?.mirror.applyOwnWrite({ key, revision, to: stored })
+  #applied({ key, newValue }: Write, session: string | null, lease: Lease | null, revision: string): WriteOutcome {
+    const stored = newValue && { text: newValue.text, version: version(revision), session }
+    this.#deps.mirror?.applyOwnWrite({ key, revision, newValue: stored })
     return { kind: 'applied', version: stored?.version ?? null, lease }
   }
 }
@@ -130,7 +111,7 @@ export class Writes {
 function failed(outcome: Exclude<CallOutcome, { readonly kind: 'answer' }>): Attempt {
   if (outcome.kind === 'unreachable') return { kind: 'unknown', reason: outcome.reason }
   const reason = outcome.error.message
-  if (isLeaseNotFound(outcome.error)) return { kind: 'no-lease', reason, doubtful: outcome.doubtful }
+  if (isLeaseNotFound(outcome.error)) return { kind: 'lease-expired', reason, doubtful: outcome.doubtful }
   // Where an earlier attempt may have got through, a refusal of the later one proves nothing.
   return { kind: outcome.doubtful ? 'unknown' : 'forbidden', reason }
 }
@@ -140,6 +121,6 @@ function failed(outcome: Exclude<CallOutcome, { readonly kind: 'answer' }>): Att
  * unknown.
  */
 function toWriteOutcome(attempt: Attempt): WriteOutcome {
-  if (attempt.kind !== 'no-lease') return attempt
+  if (attempt.kind !== 'lease-expired') return attempt
   return { kind: attempt.doubtful ? 'unknown' : 'forbidden', reason: attempt.reason }
 }

@@ -6,7 +6,7 @@ import type { DcsTiming } from '../../ports/dcs.ts'
 import { isNewer } from '../tree/revision.ts'
 import type { Keys } from '../tree/tree.ts'
 import { type Holder, isHeldBy, lockRecord, lockTtlMs } from './lock.ts'
-import { type KubeObject, keysIn, type Part } from './objects.ts'
+import { type KubeObject, keysIn, type ObjectId } from './objects.ts'
 
 interface Known {
   /** `null`: the object does not exist at that version. */
@@ -20,8 +20,8 @@ interface Deps {
   readonly timing: () => DcsTiming
   /** This pod; `null` for a client. */
   readonly holder: () => Holder | null
-  /** This is called when the lock was renewed or is gone. `until`: when it expires without another renewal. */
-  readonly lockSeen: (until: Instant | null) => void
+  /** `until` is when the lock expires without another renewal, or `null` if it is gone. */
+  readonly onLockExpiryChange: (until: Instant | null) => void
 }
 
 /**
@@ -31,8 +31,7 @@ interface Deps {
  */
 export class KnownObjects {
   readonly #deps: Deps
-  /** A `Part` names one of the four Endpoints or ConfigMaps whose annotations hold the keys: `leader`, `config`, `failover` or `sync`. */
-  readonly #objects = new Map<Part, Known>()
+  readonly #objects = new Map<ObjectId, Known>()
   readonly #pods = new Map<string, KubeObject>()
   #lockAnnotations = ''
   #lockUntil: Instant | null = null
@@ -42,8 +41,8 @@ export class KnownObjects {
   }
 
   /** @returns `null` if the object does not exist, and `undefined` if nothing is known about it */
-  get(part: Part): KubeObject | null | undefined {
-    return this.#objects.get(part)?.object
+  get(objectId: ObjectId): KubeObject | null | undefined {
+    return this.#objects.get(objectId)?.object
   }
 
   get pods(): readonly KubeObject[] {
@@ -58,20 +57,20 @@ export class KnownObjects {
    * Notes an object from a watch or from the answer to a write, unless a newer version of it is known.
    * @param object `null`: it was deleted at that version
    */
-  recordIfNewer(part: Part, object: KubeObject | null, resourceVersion: string): void {
-    const known = this.#objects.get(part)
-    if (!known || isNewer(resourceVersion, known.resourceVersion)) this.#set(part, object, resourceVersion)
+  recordIfNewer(objectId: ObjectId, object: KubeObject | null, resourceVersion: string): void {
+    const known = this.#objects.get(objectId)
+    if (!known || isNewer(resourceVersion, known.resourceVersion)) this.#set(objectId, object, resourceVersion)
   }
 
   /**
    * Notes the answer to a read that was sent at `askedAt`. The answer replaces the known object even if it has a lower version, because a restored
    * API server starts with lower versions. The known object stays only if it is newer and this agent has learned of it after `askedAt`.
    */
-  recordRead(part: Part, object: KubeObject | null, askedAt: Instant): void {
-    const known = this.#objects.get(part)
+  recordRead(objectId: ObjectId, object: KubeObject | null, askedAt: Instant): void {
+    const known = this.#objects.get(objectId)
     const resourceVersion = object?.resourceVersion ?? known?.resourceVersion ?? '0'
     if (known && known.at > askedAt && isNewer(known.resourceVersion, resourceVersion)) return
-    this.#set(part, object, resourceVersion)
+    this.#set(objectId, object, resourceVersion)
   }
 
   recordPod(pod: KubeObject): void {
@@ -92,17 +91,17 @@ export class KnownObjects {
   }
 
   /** The keys on one object as they are now. */
-  keys(part: Part): Keys {
-    const object = this.get(part)
-    return object ? this.visible(this.keysOf(part, object)) : new Map()
+  keys(objectId: ObjectId): Keys {
+    const object = this.get(objectId)
+    return object ? this.visible(this.keysOf(objectId, object)) : new Map()
   }
 
   /** The keys of an object. A lock in this member's name counts as its own only if this very pod took it. */
-  keysOf(part: Part, object: KubeObject): ReadonlyMap<string, StoredValue> {
-    const keys = new Map(keysIn(part, object))
+  keysOf(objectId: ObjectId, object: KubeObject): ReadonlyMap<string, StoredValue> {
+    const keys = new Map(keysIn(objectId, object))
     const holder = this.#deps.holder()
     const lock = keys.get(KEYS.leader)
-    if (part !== 'leader' || !lock || !holder || lock.text !== holder.name) return keys
+    if (objectId !== 'leader' || !lock || !holder || lock.text !== holder.name) return keys
     if (isHeldBy(object, holder)) keys.set(KEYS.leader, { ...lock, session: holder.uid })
     else keys.set(KEYS.leader, { ...lock, text: `${lock.text} (another pod of this name)` })
     return keys
@@ -121,16 +120,16 @@ export class KnownObjects {
     return new Map([...keys].filter(([key]) => !hidden.includes(key)))
   }
 
-  #set(part: Part, object: KubeObject | null, resourceVersion: string): void {
+  #set(objectId: ObjectId, object: KubeObject | null, resourceVersion: string): void {
     const at = this.#deps.clock.now()
-    this.#objects.set(part, { object, resourceVersion, at })
-    if (part !== 'leader') return
+    this.#objects.set(objectId, { object, resourceVersion, at })
+    if (objectId !== 'leader') return
     const annotations = object?.annotations ?? {}
     // Any change of the lock's annotations counts as a renewal, from which the `ttl` runs again.
     const record = lockRecord(annotations)
     if (record === this.#lockAnnotations) return
     this.#lockAnnotations = record
     this.#lockUntil = annotations['leader'] ? later(at, lockTtlMs(annotations, this.#deps.timing().ttlMs)) : null
-    this.#deps.lockSeen(this.#lockUntil)
+    this.#deps.onLockExpiryChange(this.#lockUntil)
   }
 }

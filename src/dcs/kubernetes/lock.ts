@@ -15,7 +15,7 @@ export interface Holder {
    * The time between the creation of this pod and the start of this agent, in which Patroni may have run here. A lock that was taken then,
    * without Matriarch's annotation, belongs to the server in this pod. It is wall-clock time, and absent if it is not known.
    */
-  readonly before?: { readonly fromMs: number; readonly toMs: number }
+  readonly patroniPeriod?: { readonly fromMs: number; readonly toMs: number }
 }
 
 /**
@@ -37,13 +37,16 @@ export function lockTtlMs(annotations: Annotations, ownTtlMs: number): number {
 }
 
 /** Whether the lock in this member's name belongs to this very pod. Another pod of the same name may still run on a node that was cut off. */
-export function isHeldBy({ annotations }: Pick<KubeObject, 'annotations'>, { name, uid, before }: Holder): boolean {
+export function isHeldBy(
+  { annotations }: Pick<KubeObject, 'annotations'>,
+  { name, uid, patroniPeriod }: Holder,
+): boolean {
   const { leader, acquireTime = '', [HOLDER]: holder } = annotations
   if (leader !== name) return false
   if (holder?.endsWith(` ${acquireTime}`)) return holder === `${uid} ${acquireTime}`
   // Patroni took the lock, and it records no pod `uid`. So the lock is this pod's only if it was taken while Patroni may have run here.
   const takenMs = Date.parse(acquireTime)
-  return before !== undefined && takenMs >= before.fromMs && takenMs <= before.toMs
+  return patroniPeriod !== undefined && takenMs >= patroniPeriod.fromMs && takenMs <= patroniPeriod.toMs
 }
 
 /** @param nowMs the wall clock, which is written for operators to read; no expiry depends on it */

@@ -8,7 +8,7 @@ import {
   annotationsFor,
   type KubeObject,
   keysIn,
-  type Part,
+  type ObjectId,
   withAnnotationChanges,
 } from './objects.ts'
 import { podLabels } from './pod-labels.ts'
@@ -23,8 +23,8 @@ const object = (annotations: Annotations): KubeObject => ({
 })
 
 test('3.7 annotations that other programs wrote are read as the keys that any other DCS would have', () => {
-  const text = (part: Part, annotations: Annotations) =>
-    Object.fromEntries([...keysIn(part, object(annotations))].map(([key, stored]) => [key, stored.text]))
+  const text = (objectId: ObjectId, annotations: Annotations) =>
+    Object.fromEntries([...keysIn(objectId, object(annotations))].map(([key, stored]) => [key, stored.text]))
   const leader = { leader: 'demo-0', optime: '67393608', slots: '{"demo_1":67393608}', retain_slots: '["a", "b"]' }
   assert.deepEqual(text('leader', leader), {
     leader: 'demo-0',
@@ -50,7 +50,7 @@ test('the statement that the old primary is down does not pass to a later reques
 })
 
 test('3.7 a key that is written as annotations is read back with the same content', () => {
-  const table: readonly [Part, string, string][] = [
+  const table: readonly [ObjectId, string, string][] = [
     ['leader', KEYS.status, '{"optime":5,"slots":{"s":4},"timeline":3}'],
     ['leader', KEYS.failsafe, '{"a":"http://a"}'],
     ['sync', KEYS.sync, '{"leader":"a","sync_standby":"b","quorum":0}'],
@@ -58,9 +58,9 @@ test('3.7 a key that is written as annotations is read back with the same conten
     ['failover', KEYS.failover, '{"leader":"a","gentle":true}'],
     ['config', KEYS.history, '[[1,25165984,"no recovery target specified"]]'],
   ]
-  for (const [part, key, text] of table) {
+  for (const [objectId, key, text] of table) {
     const annotations = withAnnotationChanges({ other: 'stays' }, annotationsFor(key, text))
-    assert.equal(keysIn(part, object(annotations)).get(key)?.text, text)
+    assert.equal(keysIn(objectId, object(annotations)).get(key)?.text, text)
     assert.equal(annotations['other'], 'stays')
   }
 })

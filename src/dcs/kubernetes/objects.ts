@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import * as v from 'valibot'
 import { type StoredValue, version } from '../../cluster/keys/stored.ts'
 import { KEYS } from '../../cluster/keys/view.ts'
-import { isObject, type Json, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
+import { isObject, type Json, parseJson, printJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 
@@ -30,10 +30,10 @@ export const Metadata = s.lazy(() =>
 )
 
 /** The objects that hold the keys of a cluster, apart from the pods. */
-export type Part = 'leader' | 'config' | 'failover' | 'sync'
-export const PARTS: readonly Part[] = ['leader', 'config', 'failover', 'sync']
+export type ObjectId = 'leader' | 'config' | 'failover' | 'sync'
+export const OBJECT_IDS: readonly ObjectId[] = ['leader', 'config', 'failover', 'sync']
 
-const KEYS_OF: Readonly<Record<Part, readonly string[]>> = {
+const KEYS_OF: Readonly<Record<ObjectId, readonly string[]>> = {
   leader: [KEYS.leader, KEYS.status, KEYS.failsafe],
   config: [KEYS.config, KEYS.initialize, KEYS.history],
   failover: [KEYS.failover],
@@ -43,13 +43,12 @@ const KEYS_OF: Readonly<Record<Part, readonly string[]>> = {
 export const ATOMIC_KEY_GROUPS: readonly (readonly string[])[] = Object.values(KEYS_OF)
 
 /** @returns `null` for a member's key, which lies on its pod, and for one that Kubernetes has no place for */
-export function partOf(key: string): Part | null {
-  return PARTS.find((part) => KEYS_OF[part].includes(key)) ?? null
+export function objectIdOf(key: string): ObjectId | null {
+  return OBJECT_IDS.find((objectId) => KEYS_OF[objectId].includes(key)) ?? null
 }
 
-/** The names of the keys that this object holds. */
-export function keysOf(part: Part): readonly string[] {
-  return KEYS_OF[part]
+export function keysOf(objectId: ObjectId): readonly string[] {
+  return KEYS_OF[objectId]
 }
 
 export function readObject(value: Json | undefined): KubeObject | null {
@@ -60,12 +59,15 @@ export function readObject(value: Json | undefined): KubeObject | null {
 }
 
 /** The keys on one of the four objects, each with the text that it has in any other DCS. */
-export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject): ReadonlyMap<string, StoredValue> {
+export function keysIn(
+  objectId: ObjectId,
+  { annotations, resourceVersion }: KubeObject,
+): ReadonlyMap<string, StoredValue> {
   const keys = new Map<string, StoredValue>()
   const put = (key: string, text: string | undefined, own = version(resourceVersion)): void => {
     if (text !== undefined) keys.set(key, { text, version: own, session: null })
   }
-  switch (part) {
+  switch (objectId) {
     case 'leader':
       put(KEYS.leader, annotations['leader'] || undefined)
       put(KEYS.status, statusText(annotations))
@@ -82,24 +84,25 @@ export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject)
     case 'failover':
       put(
         KEYS.failover,
-        document(annotations, [...REQUEST_FIELDS, ...(annotations['leader'] === '' ? [STATEMENT] : [])]),
+        document(annotations, [...REQUEST_FIELDS, ...(annotations['leader'] === '' ? [OLD_PRIMARY_IS_DOWN] : [])]),
       )
       break
     case 'sync':
       // The key is deleted by removing its annotations, so an object without a leader counts as no key.
-      if (annotations['leader']) put(KEYS.sync, document(annotations, ['leader', 'sync_standby', 'quorum']))
+      if (annotations['leader']) put(KEYS.sync, document(annotations, SYNC_FIELDS))
       break
   }
   return keys
 }
 
+const SYNC_FIELDS = ['leader', 'sync_standby', 'quorum']
 const REQUEST_FLAGS = ['gentle', 'allow_slot_loss', 'allow_unfit']
 const REQUEST_FIELDS = ['leader', 'member', 'site', 'scheduled_at', ...REQUEST_FLAGS, 'refusal']
 /**
  * Patroni and 5.6 leave this annotation in place when they clear or replace a request, and it must not pass to the next one. So it is written with an
  * empty `leader`, which each of their writes removes or replaces, and counts only beside that.
  */
-const STATEMENT = 'old_primary_is_down'
+const OLD_PRIMARY_IS_DOWN = 'old_primary_is_down'
 
 /** The annotations that give a key this text. This is not for the leader key, whose annotations also hold times and a TTL. */
 export function annotationsFor(key: string, text: string | null): AnnotationChanges {
@@ -109,28 +112,14 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
     Object.fromEntries(names.map((name) => [name, annotationText(fields[name])]))
   switch (key) {
     case KEYS.status:
-      return chosen([
-        'optime',
-        'shutdown_lsn',
-        'slots',
-        'retain_slots',
-        'current_site',
-        'logical_slots',
-        'removed_slots',
-        'timeline',
-        'followed_timeline',
-        'partner',
-        'stall_failover_at',
-        'crash_failover_at',
-        'last_leader',
-      ])
+      return chosen(Object.keys(STATUS_FIELDS))
     case KEYS.failover:
       return {
-        ...chosen([...REQUEST_FIELDS, STATEMENT]),
-        ...(fields[STATEMENT] === true && !fields['leader'] ? { leader: '' } : {}),
+        ...chosen([...REQUEST_FIELDS, OLD_PRIMARY_IS_DOWN]),
+        ...(fields[OLD_PRIMARY_IS_DOWN] === true && !fields['leader'] ? { leader: '' } : {}),
       }
     case KEYS.sync:
-      return chosen(['leader', 'sync_standby', 'quorum'])
+      return chosen(SYNC_FIELDS)
     default:
       return { [key]: text }
   }
@@ -153,40 +142,31 @@ function annotationText(value: Json | undefined): string | null {
   return typeof value === 'string' ? value : printJson(value)
 }
 
-/** Builds the JSON of the `status` key, each of whose fields is an annotation. Without `optime`, the leader's LSN, there is no such key. */
+/** Each field of the `status` key is an annotation, and is read by this function. A text that it cannot read stays a text. */
+const STATUS_FIELDS: Readonly<Record<string, (text: string) => Json | undefined>> = {
+  optime: parseInteger,
+  shutdown_lsn: parseInteger,
+  slots: parseJson,
+  retain_slots: parseJson,
+  current_site: String,
+  logical_slots: parseJson,
+  removed_slots: parseJson,
+  timeline: parseInteger,
+  followed_timeline: parseInteger,
+  partner: parseJson,
+  stall_failover_at: parseInteger,
+  crash_failover_at: parseInteger,
+  last_leader: parseJson,
+}
+
+/** Without `optime`, the leader's LSN, there is no `status` key. */
 function statusText(annotations: Annotations): string | undefined {
-  const {
-    optime,
-    slots,
-    retain_slots: retained,
-    logical_slots: logical,
-    removed_slots: removed,
-    stall_failover_at: stalledAt,
-    crash_failover_at: crashedAt,
-    current_site: site,
-    timeline,
-    followed_timeline: followed,
-    partner,
-    last_leader: leader,
-  } = annotations
-  const shutdown = annotations['shutdown_lsn']
-  if (optime === undefined) return undefined
-  const parts: JsonObject = {
-    optime: parseInteger(optime) ?? optime,
-    ...(shutdown === undefined ? {} : { shutdown_lsn: parseInteger(shutdown) ?? shutdown }),
-    ...(slots === undefined ? {} : { slots: parseJson(slots) ?? slots }),
-    ...(retained === undefined ? {} : { retain_slots: parseJson(retained) ?? retained }),
-    ...(site === undefined ? {} : { current_site: site }),
-    ...(logical === undefined ? {} : { logical_slots: parseJson(logical) ?? logical }),
-    ...(removed === undefined ? {} : { removed_slots: parseJson(removed) ?? removed }),
-    ...(timeline === undefined ? {} : { timeline: parseInteger(timeline) ?? timeline }),
-    ...(followed === undefined ? {} : { followed_timeline: parseInteger(followed) ?? followed }),
-    ...(partner === undefined ? {} : { partner: parseJson(partner) ?? partner }),
-    ...(stalledAt === undefined ? {} : { stall_failover_at: parseInteger(stalledAt) ?? stalledAt }),
-    ...(crashedAt === undefined ? {} : { crash_failover_at: parseInteger(crashedAt) ?? crashedAt }),
-    ...(leader === undefined ? {} : { last_leader: parseJson(leader) ?? leader }),
-  }
-  return printJson(parts)
+  if (annotations['optime'] === undefined) return undefined
+  const fields = Object.entries(STATUS_FIELDS).flatMap(([name, parse]) => {
+    const text = annotations[name]
+    return text === undefined ? [] : [[name, parse(text) ?? text] as const]
+  })
+  return printJson(Object.fromEntries(fields))
 }
 
 /** Builds a key's JSON from these annotations. The flags of a request become booleans and `quorum` a number; the rest stay text. */
@@ -195,7 +175,7 @@ function document(annotations: Annotations, names: readonly string[]): string {
     Object.fromEntries(
       names.flatMap((name): (readonly [string, Json])[] => {
         const text = annotations[name]
-        if ([...REQUEST_FLAGS, STATEMENT].includes(name)) return text === 'true' ? [[name, true]] : []
+        if ([...REQUEST_FLAGS, OLD_PRIMARY_IS_DOWN].includes(name)) return text === 'true' ? [[name, true]] : []
         return text === undefined ? [] : [[name, name === 'quorum' ? (parseInteger(text) ?? text) : text] as const]
       }),
     ),

@@ -1,7 +1,7 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, parseBool, parseInteger, textForm, textItems } from '../../cluster/text/values.ts'
-import type { Problem } from '../../config/types.ts'
 import { SectionReader } from '../section-reader.ts'
+import { type ParsedSection } from '../tree/store.ts'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -45,13 +45,9 @@ export interface RoleLabels {
   readonly bootstrap: Labels
 }
 
-export type KubernetesOptionsOutcome =
-  | { readonly kind: 'options'; readonly options: KubernetesOptions }
-  | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
-
 const POSTGRES_PORT = 5432
 
-export function parseKubernetesOptions(section: JsonObject): KubernetesOptionsOutcome {
+export function parseKubernetesOptions(section: JsonObject): ParsedSection<KubernetesOptions> {
   const reader = new SectionReader(section, 'kubernetes', POSTGRES_PORT)
   const labels = readLabels(reader, 'labels', section['labels'])
   if (Object.keys(labels).length === 0 && reader.problems.length === 0) {

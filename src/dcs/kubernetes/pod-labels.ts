@@ -1,5 +1,5 @@
-import { isObject, parseJson } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { AnnotationChanges } from './objects.ts'
 import type { RoleLabels } from './options.ts'
 
@@ -11,16 +11,17 @@ const BOOTSTRAP_STATES = [
   'creating replica',
 ]
 
+const MemberKey = s.lazy(() => s.object({ state: s.or(s.anyText, ''), role: s.or(s.anyText, '') }))
+
 /**
  * The labels of a member's pod, by which Services choose the primary or the replicas.
  * @param text the value of the member's key
  * @param isLeader whether the member has the lock
  */
 export function podLabels(text: string, isLeader: boolean, options: RoleLabels): AnnotationChanges {
-  const document = parseJson(text)
-  const { state, role } = isObject(document) ? document : {}
-  const isBootstrapping = BOOTSTRAP_STATES.includes(textForm(state))
-  const [value, temporary] = roleValues(textForm(state), textForm(role), isLeader, options)
+  const { state, role } = s.readFields(MemberKey, parseJson(text))
+  const isBootstrapping = BOOTSTRAP_STATES.includes(state)
+  const [value, temporary] = roleValues(state, role, isLeader, options)
   return {
     ...Object.fromEntries(
       Object.entries(options.bootstrap).map(([label, given]) => [label, isBootstrapping ? given : null]),

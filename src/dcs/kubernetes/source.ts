@@ -1,6 +1,8 @@
+import * as v from 'valibot'
 import { version } from '../../cluster/keys/stored.ts'
 import { KEYS } from '../../cluster/keys/view.ts'
-import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
+import { type Json, parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { HttpStream } from '../../http/client.ts'
 import { type Gateway, messageOf, type Request } from '../../kubernetes/gateway.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
@@ -9,12 +11,12 @@ import type { Change, Listing } from '../tree/cache.ts'
 import { type Sink, type Source, WATCH_DROPPED, type WatchEnd, watchFailure } from '../tree/mirror.ts'
 import { isNewer } from '../tree/revision.ts'
 import type { KnownObjects } from './known-objects.ts'
-import { type KubeObject, keysOf, type Part, readObject } from './objects.ts'
-import { type ClusterObjectNames, groupOf } from './places.ts'
+import { type ClusterObjectNames, groupOf } from './object-names.ts'
+import { type KubeObject, keysOf, OBJECT_IDS, type ObjectId, readObject } from './objects.ts'
 
 interface Deps {
   readonly gateway: Gateway
-  readonly places: ClusterObjectNames
+  readonly names: ClusterObjectNames
   readonly known: KnownObjects
   readonly clock: Clock
   readonly timing: () => DcsTiming
@@ -26,10 +28,14 @@ const LONGEST_EVENT = 4 * 1024 * 1024
 
 type Collection = 'objects' | 'pods'
 
+const List = s.lazy(() =>
+  s.object({ metadata: s.object({ resourceVersion: v.pipe(s.text, v.digits()) }), items: s.listOf(s.json) }),
+)
+const WatchEvent = s.lazy(() => s.object({ type: s.orNull(s.text), object: s.or(s.json, null) }))
+
 /**
  * Lists and watches the cluster's keys for the agent's cache. They are annotations in two collections, so two watches run: one on the Endpoints or
- * ConfigMaps (`objects`), and one on the pods, which carry the member keys. Only metadata is read. A `Part` is one of those Endpoints or ConfigMaps,
- * each of which holds some of the keys. `known` keeps the last seen state of each object, and is told of every listing and event.
+ * ConfigMaps (`objects`), and one on the pods, which carry the member keys. Only metadata is read.
  */
 export class ObjectSource implements Source {
   readonly #deps: Deps
@@ -41,21 +47,21 @@ export class ObjectSource implements Source {
   }
 
   async list(budget: Budget): Promise<Listing | string> {
-    const { known, places, clock } = this.#deps
+    const { known, names, clock } = this.#deps
     const askedAt = clock.now()
     const [objects, pods] = await Promise.all([this.#items('objects', budget), this.#items('pods', budget)])
     if (typeof objects === 'string') return objects
     if (typeof pods === 'string') return pods
-    this.groups = new Set(places.group === null ? objects.items.flatMap((one) => groupOf(one) ?? []) : [])
+    this.groups = new Set(names.group === null ? objects.items.flatMap((one) => groupOf(one) ?? []) : [])
     const changes: Change[] = []
-    for (const part of places.parts) {
-      const object = objects.items.find(({ name }) => name === places.nameOf(part)) ?? null
-      known.recordRead(part, object, askedAt)
-      if (object) changes.push(...this.#changesOf(part, object).filter(({ to }) => to !== null))
+    for (const objectId of OBJECT_IDS) {
+      const object = objects.items.find(({ name }) => name === names.nameOf(objectId)) ?? null
+      known.recordRead(objectId, object, askedAt)
+      if (object) changes.push(...this.#changesOf(objectId, object).filter(({ newValue }) => newValue !== null))
     }
     for (const pod of pods.items) {
       known.recordPod(pod)
-      changes.push(...podChange(pod).filter(({ to }) => to !== null))
+      changes.push(...podChange(pod).filter(({ newValue }) => newValue !== null))
     }
     // The objects and the pods were listed at two revisions, and only up to the older one is everything known. The watch starts there, and reports
     // the changes between the two revisions once more.
@@ -69,11 +75,9 @@ export class ObjectSource implements Source {
     const end = (): void => watches.abort()
     signal.addEventListener('abort', end, { once: true })
     try {
-      const streams = await Promise.all(
-        (['objects', 'pods'] as const).map((collection) => this.#open(collection, revision, watches.signal)),
-      )
-      const [objects, pods] = streams
-      if (signal.aborted || objects === undefined || pods === undefined) return WATCH_DROPPED
+      const open = (collection: Collection) => this.#open(collection, revision, watches.signal)
+      const [objects, pods] = await Promise.all([open('objects'), open('pods')])
+      if (signal.aborted) return WATCH_DROPPED
       if (typeof objects === 'string') return watchFailure(objects)
       if (typeof pods === 'string') return watchFailure(pods)
       sink.began()
@@ -94,14 +98,11 @@ export class ObjectSource implements Source {
     const request = { ...this.#request(collection, {}), metadata: 'PartialObjectMetadataList' } as const
     const answer = await gateway.call(request, budget, 'persist')
     if (answer.kind === 'unreachable') return answer.reason
-    const list = isObject(answer.document) ? answer.document : {}
-    const metadata = list['metadata']
-    const revision = isObject(metadata) ? metadata['resourceVersion'] : undefined
-    if (answer.status !== 200 || typeof revision !== 'string' || !/^\d+$/.test(revision)) {
+    const list = s.read(List, answer.document)
+    if (answer.status !== 200 || !list) {
       return `a list of ${collection} was answered with ${answer.status} ${messageOf(answer.document)}`.trim()
     }
-    const items: readonly Json[] = Array.isArray(list['items']) ? (list['items'] as readonly Json[]) : []
-    return { revision, items: items.flatMap((item) => readObject(item) ?? []) }
+    return { revision: list.metadata.resourceVersion, items: list.items.flatMap((item) => readObject(item) ?? []) }
   }
 
   #open(collection: Collection, revision: string, signal: AbortSignal): Promise<HttpStream | string> {
@@ -115,13 +116,13 @@ export class ObjectSource implements Source {
   }
 
   #request(collection: Collection, query: Readonly<Record<string, string>>): Request {
-    const { places } = this.#deps
-    const selector = { labelSelector: places.selector }
+    const { names } = this.#deps
+    const selector = { labelSelector: names.selector }
     // A pod that has ended is no member. With this selector the watch reports its end as a deletion.
     const alive = { fieldSelector: 'status.phase!=Failed,status.phase!=Succeeded' }
     return collection === 'objects'
-      ? { method: 'GET', path: places.collection, query: { ...selector, ...query } }
-      : { method: 'GET', path: places.pods, query: { ...selector, ...alive, ...query } }
+      ? { method: 'GET', path: names.collection, query: { ...selector, ...query } }
+      : { method: 'GET', path: names.pods, query: { ...selector, ...alive, ...query } }
   }
 
   /**
@@ -130,8 +131,8 @@ export class ObjectSource implements Source {
    * @returns why the watch is over, if it is
    */
   #passOnEvent(collection: Collection, event: Json, revision: string, sink: Sink): WatchEnd | null {
-    const { known, places } = this.#deps
-    const { type, object: given } = isObject(event) ? event : {}
+    const { known, names } = this.#deps
+    const { type, object: given } = s.readFields(WatchEvent, event)
     if (type === 'BOOKMARK') return null
     const object = type === 'ERROR' ? null : readObject(given)
     if (!object) return watchFailure(`the watch of ${collection} ended: ${messageOf(given) || 'an event that is none'}`)
@@ -142,20 +143,20 @@ export class ObjectSource implements Source {
       sink.changed(podChange(isGone ? { ...object, annotations: {} } : object), revision)
       return null
     }
-    const part = places.partNamed(object.name)
-    if (part === null) return null
-    known.recordIfNewer(part, isGone ? null : object, object.resourceVersion)
-    sink.changed(this.#changesOf(part, isGone ? { ...object, annotations: {} } : object, isGone), revision)
+    const objectId = names.idOf(object.name)
+    if (objectId === null) return null
+    known.recordIfNewer(objectId, isGone ? null : object, object.resourceVersion)
+    sink.changed(this.#changesOf(objectId, isGone ? { ...object, annotations: {} } : object, isGone), revision)
     return null
   }
 
-  /** One change for each key that this object can hold. `to` is `null` for a key that it lacks now. */
-  #changesOf(part: Part, object: KubeObject, isGone = false): readonly Change[] {
-    const keys = this.#deps.known.keysOf(part, object)
-    return keysOf(part).map((key) => ({
+  /** One change for each key that this object can hold. */
+  #changesOf(objectId: ObjectId, object: KubeObject, isGone = false): readonly Change[] {
+    const keys = this.#deps.known.keysOf(objectId, object)
+    return keysOf(objectId).map((key) => ({
       key,
       revision: object.resourceVersion,
-      to: isGone ? null : (keys.get(key) ?? null),
+      newValue: isGone ? null : (keys.get(key) ?? null),
     }))
   }
 }
@@ -163,8 +164,8 @@ export class ObjectSource implements Source {
 /** A pod without the annotation `status` is not a member yet. */
 export function podChange({ name, annotations, resourceVersion }: KubeObject): readonly Change[] {
   const text = annotations['status']
-  const to = text === undefined ? null : { text, version: version(resourceVersion), session: null }
-  return [{ key: `${KEYS.members}${name}`, revision: resourceVersion, to }]
+  const newValue = text === undefined ? null : { text, version: version(resourceVersion), session: null }
+  return [{ key: `${KEYS.members}${name}`, revision: resourceVersion, newValue }]
 }
 
 /** Passes each line of a watch to `onEvent` as JSON, and returns why the watch has ended. */

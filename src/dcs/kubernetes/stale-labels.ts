@@ -15,12 +15,12 @@ export function labelledAsLeader({ known, name, options: { role } }: Parts): rea
  * @param pod the pod as it was *before* the lock was written. A pod that has changed since may be the next leader's, and is left alone
  */
 export async function removeLeaderLabel(parts: Parts, pod: KubeObject): Promise<void> {
-  const { gateway, places, options, clock, timing, closing, log } = parts
+  const { gateway, names, options, clock, timing, closing, log } = parts
   const { label, temporary } = options.role
   const labels = { [label]: null, ...(temporary === null ? {} : { [temporary]: null }) }
   const body = { metadata: { resourceVersion: pod.resourceVersion, labels } }
-  const path = `${places.pods}/${encodeURIComponent(pod.name)}`
-  const answer = await withBudget(clock, timing.now.retryTimeoutMs, closing.signal, (budget) =>
+  const path = `${names.pods}/${encodeURIComponent(pod.name)}`
+  const answer = await withBudget(clock, timing().retryTimeoutMs, closing, (budget) =>
     gateway.call({ method: 'PATCH', path, body, metadata: 'PartialObjectMetadata' }, budget, 'once'),
   )
   const failed = `The label ${label} of the former leader's pod ${pod.name} cannot be removed`

@@ -4,6 +4,7 @@ import { isTruthy, parseBool, textForm } from '../../cluster/text/values.ts'
 import { isPublishedPassword } from '../../config/published-passwords.ts'
 import type { Problem } from '../../config/types.ts'
 import type { TlsPaths } from '../../raft/transport/tls-files.ts'
+import { type ParsedSection } from '../tree/store.ts'
 
 /** The parsed section `raft` (spec dcs.md 3.8, configuration.md 3.8). */
 export interface RaftOptions {
@@ -18,15 +19,11 @@ export interface RaftOptions {
   readonly tls: TlsPaths | null
 }
 
-export type RaftOptionsOutcome =
-  | { readonly kind: 'options'; readonly options: RaftOptions }
-  | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
-
 export function raftDataDir(section: JsonObject): string {
   return isTruthy(section['data_dir']) ? textForm(section['data_dir']) : '.'
 }
 
-export function parseRaftOptions(section: JsonObject): RaftOptionsOutcome {
+export function parseRaftOptions(section: JsonObject): ParsedSection<RaftOptions> {
   const problems: Problem[] = []
   const complain = (key: string, message: string): void => {
     problems.push({ severity: 'error', key: `raft.${key}`, message, file: null, line: null })

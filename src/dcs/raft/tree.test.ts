@@ -40,10 +40,13 @@ async function member() {
   await tree.start(budget.signal)
   return {
     group,
-    renew: () => tree.prolong({ key: 'leader', text: 'n1', session: tree.session, always: true }, budget),
+    renew: () => tree.prolong({ key: 'leader', text: 'n1', session: tree.session, mustAskDcs: true }, budget),
     publish: () =>
-      tree.write({ key: 'members/n1', to: { text: '{}', onSession: true }, when: [[]], effort: 'once' }, budget),
-    release: () => tree.write({ key: 'leader', to: null, when: [[]], effort: 'once' }, budget),
+      tree.write(
+        { key: 'members/n1', newValue: { text: '{}', onSession: true }, onlyIf: [[]], effort: 'once' },
+        budget,
+      ),
+    release: () => tree.write({ key: 'leader', newValue: null, onlyIf: [[]], effort: 'once' }, budget),
   }
 }
 

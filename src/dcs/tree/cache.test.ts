@@ -8,9 +8,9 @@ import { eventOf } from './events.ts'
 const put = (key: string, text: string, revision: number, session: string | null = null): Change => ({
   key,
   revision: String(revision),
-  to: { text, version: version(String(revision)), session },
+  newValue: { text, version: version(String(revision)), session },
 })
-const gone = (key: string, revision: number): Change => ({ key, revision: String(revision), to: null })
+const gone = (key: string, revision: number): Change => ({ key, revision: String(revision), newValue: null })
 
 function list(cache: Cache, keys: readonly Change[], revision: number): Change[] {
   const news = cache.changesIn({ revision: String(revision), keys })
@@ -99,7 +99,7 @@ test('property: however watch events and answers to writes are interleaved, each
       }
       for (const key of keys) {
         const last = log.findLast((change) => change.key === key)
-        assert.equal(cache.get(key)?.text ?? null, last?.to?.text ?? null, key)
+        assert.equal(cache.get(key)?.text ?? null, last?.newValue?.text ?? null, key)
       }
     }),
   )

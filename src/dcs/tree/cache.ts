@@ -1,4 +1,5 @@
 import { type StoredValue, version } from '../../cluster/keys/stored.ts'
+import { type StoreOutcome } from '../../ports/dcs.ts'
 import { isNewer, newest } from './revision.ts'
 import type { Keys } from './tree.ts'
 
@@ -8,7 +9,7 @@ export interface Change {
   readonly key: string
   readonly revision: string
   /** `null`: it was deleted. */
-  readonly to: StoredValue | null
+  readonly newValue: StoredValue | null
 }
 
 /** All keys as of one revision. */
@@ -16,6 +17,17 @@ export interface Listing {
   readonly revision: string
   /** Each key once, with the revision that last changed it. */
   readonly keys: readonly Change[]
+}
+
+/** The outcome of a read that has given this listing, or has failed for this reason. */
+export function readOutcomeOf(listing: Listing | string): StoreOutcome<Keys> {
+  return typeof listing === 'string'
+    ? { kind: 'unknown', reason: listing }
+    : { kind: 'done', value: keysOfListing(listing) }
+}
+
+export function keysOfListing({ keys }: Listing): Keys {
+  return new Map(keys.flatMap(({ key, newValue }) => (newValue ? [[key, newValue] as const] : [])))
 }
 
 /**
@@ -48,18 +60,23 @@ export class Cache {
     if (isNewer(this.revision, revision)) this.forgetRevisions()
     const listed = new Set(keys.map(({ key }) => key))
     const gone = [...this.#keys.keys()].filter((key) => !listed.has(key))
-    return [...keys, ...gone.map((key) => ({ key, revision, to: null }))].filter((change) => {
+    return [...keys, ...gone.map((key) => ({ key, revision, newValue: null }))].filter((change) => {
       // The cache already knows a change of this key that came after the listing.
       if (isNewer(this.#knownRevision(change.key), revision)) return false
       // What remains is a change if the key is gone, is new, or has another revision than the cached one.
-      return change.to === null || !this.#keys.has(change.key) || this.#revisions.get(change.key) !== change.revision
+      return (
+        change.newValue === null || !this.#keys.has(change.key) || this.#revisions.get(change.key) !== change.revision
+      )
     })
   }
 
   /** Applies a change that `changesIn` has returned, without checking its revision. @returns the key as it was before */
-  applyUnchecked(change: Change): StoredValue | null {
-    const before = this.get(change.key)
-    this.#apply(change)
+  applyUnchecked({ key, revision, newValue }: Change): StoredValue | null {
+    const before = this.get(key)
+    this.#snapshot = null
+    this.#revisions.set(key, revision)
+    if (newValue) this.#keys.set(key, newValue)
+    else this.#keys.delete(key)
     return before
   }
 
@@ -74,7 +91,7 @@ export class Cache {
    */
   apply(change: Change): StoredValue | null | undefined {
     if (!isNewer(change.revision, this.#knownRevision(change.key))) return undefined
-    if (change.to === null && !this.#keys.has(change.key)) return undefined
+    if (change.newValue === null && !this.#keys.has(change.key)) return undefined
     return this.applyUnchecked(change)
   }
 
@@ -90,12 +107,5 @@ export class Cache {
   #knownRevision(key: string): string {
     const own = this.#revisions.get(key) ?? '0'
     return this.#keys.has(key) ? own : newest(own, this.revision)
-  }
-
-  #apply({ key, revision, to }: Change): void {
-    this.#snapshot = null
-    this.#revisions.set(key, revision)
-    if (to) this.#keys.set(key, to)
-    else this.#keys.delete(key)
   }
 }

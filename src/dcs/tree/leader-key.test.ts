@@ -4,8 +4,8 @@ import { budget, LogBook } from '../../../test/support/real.ts'
 import { type StoredValue, type Version, version } from '../../cluster/keys/stored.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Lease } from '../../ports/dcs.ts'
-import { conditionHolds } from './one-step.ts'
-import type { KeepOutcome, Keys, Tree, Write, WriteOutcome } from './tree.ts'
+import { conditionHolds } from './conditions.ts'
+import type { Keys, ProlongOutcome, Tree, Write, WriteOutcome } from './tree.ts'
 import { TreeDcs } from './tree-dcs.ts'
 
 const LEASE: Lease = { sentAt: 0 as Instant, lastsMs: 30_000 }
@@ -13,7 +13,7 @@ const LEASE: Lease = { sentAt: 0 as Instant, lastsMs: 30_000 }
 /** A DCS that can check only one key at a time. */
 class OneKeyTree implements Tree {
   readonly atomic = []
-  readonly copy = null
+  readonly cachedKeys = null
   readonly session = 'mine'
   readonly keys = new Map<string, StoredValue>()
   /** The faults of the next requests. With `answer lost` a request is carried out first, and with `silent` it is not. */
@@ -27,20 +27,20 @@ class OneKeyTree implements Tree {
     return stored.version
   }
 
-  async write({ key, to, when }: Write): Promise<WriteOutcome> {
+  async write({ key, newValue, onlyIf }: Write): Promise<WriteOutcome> {
     const fault = this.faults.shift()
     if (fault === 'silent') return { kind: 'unknown', reason: 'no answer' }
     assert.ok(
-      when.flat().every((condition) => condition.key === key),
+      onlyIf.flat().every((condition) => condition.key === key),
       'one key at a time',
     )
-    if (!when.some((conditions) => conditions.every((condition) => conditionHolds(condition, this.keys)))) {
+    if (!onlyIf.some((conditions) => conditions.every((condition) => conditionHolds(condition, this.keys)))) {
       return { kind: 'not-applied', present: this.keys.get(key) ?? null, lease: LEASE }
     }
-    const made = to ? this.put(key, to.text, to.onSession ? this.session : null) : null
-    if (!to) this.keys.delete(key)
+    const made = newValue ? this.put(key, newValue.text, newValue.onSession ? this.session : null) : null
+    if (!newValue) this.keys.delete(key)
     if (fault === 'answer lost') return { kind: 'unknown', reason: 'no answer' }
-    return { kind: 'applied', version: made, lease: to?.onSession ? LEASE : null }
+    return { kind: 'applied', version: made, lease: newValue?.onSession ? LEASE : null }
   }
 
   async read(): Promise<{ readonly kind: 'done'; readonly value: Keys }> {
@@ -51,7 +51,7 @@ class OneKeyTree implements Tree {
     return this.faults.shift() === 'silent' ? { kind: 'unknown', reason: 'no answer' } : this.read()
   }
 
-  async prolong(): Promise<KeepOutcome> {
+  async prolong(): Promise<ProlongOutcome> {
     return { kind: 'kept', lease: LEASE }
   }
 
@@ -110,7 +110,7 @@ test("a former leader's write of the failsafe key is refused once the new leader
   tree.put('leader', 'b', 'other')
   tree.put('failsafe', '{"b":"http://b"}')
   // The former leader still has the cached keys from before it was frozen, and builds its write from them.
-  Object.assign(tree, { copy: seen })
+  Object.assign(tree, { cachedKeys: seen })
   assert.equal((await dcs.writeFailsafe({ a: 'http://x' }, budget(1000))).kind, 'refused')
   assert.equal(tree.keys.get('failsafe')?.text, '{"b":"http://b"}')
 })

@@ -3,8 +3,7 @@ import { type ClusterView, KEYS } from '../../cluster/keys/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import { DONE, type ElectionBasis, expectedKeyVersions, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
-import { conditionHolds, splitConditions, unchangedSince } from './one-step.ts'
-import { checkedWrite } from './refusal.ts'
+import { checkedWrite, conditionHolds, splitConditions, unchangedSince } from './conditions.ts'
 import type { Condition, ExtraWrite, Tree, Write, WriteOutcome } from './tree.ts'
 
 const LEADER = KEYS.leader
@@ -14,10 +13,7 @@ const TAKE_ATTEMPTS = 3
 
 /**
  * The operations on the leader lock, for every kind of DCS (spec dcs.md 1.3). The leader key has this member's name as its value, and is bound to
- * this member's session, so that it expires without renewal. A request may arrive late or lose its answer, so every write is conditional. In a write,
- * `when` lists alternative sets of conditions, of which one must hold, and `to: null` deletes the key. `effort` says whether the adapter tries the
- * write `once` or persists within the budget. With `strictVersion`, each write gives the key a new version, and a deletion by version never hits a
- * later write. `tree.copy` is the agent's cache of the keys.
+ * this member's session, so that it expires without renewal. A request may arrive late or lose its answer, so every write is conditional.
  */
 export class LeaderKey {
   readonly #tree: Tree
@@ -33,8 +29,7 @@ export class LeaderKey {
    * and the leader key would stay.
    */
   readonly #rewrites = new Set<Promise<unknown>>()
-  /** The number of releases that are under way. */
-  #releases = 0
+  #releasesUnderWay = 0
 
   constructor(tree: Tree, name: string, log: Log) {
     this.#tree = tree
@@ -45,10 +40,9 @@ export class LeaderKey {
   /** Creates the leader key if it is absent, and if the keys on which the election was decided (`basis`) have not changed since. */
   async acquire(budget: Budget, basis: ElectionBasis = {}): Promise<StoreOutcome<Lease>> {
     const unchanged = expectedKeyVersions(basis).map(([key, seen]) => unchangedSince(key, seen))
-    // The DCS can check the conditions `within` atomically with the write. `verifyElectionBasis` checks those `beyond` afterwards.
-    const { within, beyond } = splitConditions(this.#tree.atomic, LEADER, unchanged)
-    this.#uncheckedConditions = beyond.length > 0 ? beyond : null
-    const outcome = await this.#write([[ABSENT, ...within]], budget)
+    const { inSameStep, separate } = splitConditions(this.#tree.atomic, LEADER, unchanged)
+    this.#uncheckedConditions = separate.length > 0 ? separate : null
+    const outcome = await this.#write([[ABSENT, ...inSameStep]], budget)
     // The key is this member's even if an attempt whose answer was lost has created it, in this operation or an earlier one.
     const lease = outcome.kind === 'applied' ? outcome.lease : this.#leaseOfOwn(outcome)
     if (lease) return this.#leaseIfVerified(lease, budget)
@@ -68,13 +62,17 @@ export class LeaderKey {
   /**
    * Renews the lock. If the leader key is unchanged, this only prolongs the session.
    * @param mayCreate whether a leader key that has expired may be created again
-   * @param beside another write that the DCS may carry out together with the renewal
+   * @param extraWrite another write that the DCS may carry out together with the renewal
    */
-  async renew(view: ClusterView, budget: Budget, mayCreate = true, beside?: ExtraWrite): Promise<StoreOutcome<Lease>> {
+  async renew(
+    view: ClusterView,
+    budget: Budget,
+    mayCreate = true,
+    extraWrite?: ExtraWrite,
+  ): Promise<StoreOutcome<Lease>> {
     const text = this.#name
     const session = view.leader?.name === text ? view.leader.session : null
-    // With `always`, the request is sent even if the session was prolonged a moment ago.
-    const kept = await this.#tree.prolong({ key: LEADER, text, session, always: true }, budget, beside)
+    const kept = await this.#tree.prolong({ key: LEADER, text, session, mustAskDcs: true }, budget, extraWrite)
     // A denied permission or an error of the DCS does not say which member has the lock.
     if (kept.kind === 'forbidden' || kept.kind === 'unknown') return { kind: 'unknown', reason: kept.reason }
     if (kept.kind === 'kept') return { kind: 'done', value: kept.lease }
@@ -93,7 +91,7 @@ export class LeaderKey {
    */
   async take(budget: Budget): Promise<StoreOutcome<Lease>> {
     this.#uncheckedConditions = null
-    let seen: Version | null = this.#tree.copy?.get(LEADER)?.version ?? null
+    let seen: Version | null = this.#tree.cachedKeys?.get(LEADER)?.version ?? null
     for (let round = 1; ; round += 1) {
       const outcome = await this.#write([[unchangedSince(LEADER, seen)]], budget)
       if (outcome.kind !== 'not-applied') return asLease(outcome, 'refused')
@@ -110,11 +108,15 @@ export class LeaderKey {
    * @param replaces the version that was announced last
    */
   async rewrite(replaces: Version | null, budget: Budget): Promise<StoreOutcome<Version>> {
-    if (this.isUnproven || this.#releases > 0)
+    if (this.isUnverified || this.#releasesUnderWay > 0)
       return { kind: 'unknown', reason: 'the leader key is being taken or released' }
-    const to = { text: this.#name, onSession: true }
-    const when: Write['when'] = [[{ kind: 'text', key: LEADER, text: this.#name }]]
-    const writing = checkedWrite(this.#tree, { key: LEADER, to, when, effort: 'once', strictVersion: true }, budget)
+    const newValue = { text: this.#name, onSession: true }
+    const onlyIf: Write['onlyIf'] = [[{ kind: 'text', key: LEADER, text: this.#name }]]
+    const writing = checkedWrite(
+      this.#tree,
+      { key: LEADER, newValue, onlyIf, effort: 'once', strictVersion: true },
+      budget,
+    )
     this.#rewrites.add(writing)
     const outcome = await writing.finally(() => this.#rewrites.delete(writing))
     if (outcome.kind === 'forbidden' || outcome.kind === 'unknown') return { kind: 'unknown', reason: outcome.reason }
@@ -128,10 +130,10 @@ export class LeaderKey {
 
   /** Deletes another member's leader key in fast failover, unless that member has rewritten it since it announced `version`. */
   async revoke(leader: string, version: Version, budget: Budget): Promise<StoreOutcome> {
-    const when: Write['when'] = [[{ kind: 'text', key: LEADER, text: leader }, unchangedSince(LEADER, version)]]
+    const onlyIf: Write['onlyIf'] = [[{ kind: 'text', key: LEADER, text: leader }, unchangedSince(LEADER, version)]]
     const outcome = await checkedWrite(
       this.#tree,
-      { key: LEADER, to: null, when, effort: 'once', strictVersion: true },
+      { key: LEADER, newValue: null, onlyIf, effort: 'once', strictVersion: true },
       budget,
     )
     if (outcome.kind === 'applied') return DONE
@@ -141,27 +143,27 @@ export class LeaderKey {
   }
 
   async release(budget: Budget): Promise<StoreOutcome> {
-    this.#releases += 1
+    this.#releasesUnderWay += 1
     try {
       if (this.#rewrites.size > 0) await Promise.all(this.#rewrites)
       return await this.#release(budget)
     } finally {
-      this.#releases -= 1
+      this.#releasesUnderWay -= 1
     }
   }
 
   /** Deletes only the known version of the leader key, because a late release must not delete a lock that was taken again since. */
   async #release(budget: Budget): Promise<StoreOutcome> {
-    const { copy } = this.#tree
-    const known = copy?.get(LEADER)
+    const { cachedKeys } = this.#tree
+    const known = cachedKeys?.get(LEADER)
     const refused: StoreOutcome = { kind: 'refused', reason: 'the leader key is not ours' }
     // Without a cache the version is unknown, and the deletion depends only on the member's name.
-    if (copy && known?.text !== this.#name) return refused
+    if (cachedKeys && known?.text !== this.#name) return refused
     const conditions: Condition[] = [{ kind: 'text', key: LEADER, text: this.#name }]
     if (known) conditions.push({ kind: 'version', key: LEADER, version: known.version })
     const outcome = await checkedWrite(
       this.#tree,
-      { key: LEADER, to: null, when: [conditions], effort: 'once' },
+      { key: LEADER, newValue: null, onlyIf: [conditions], effort: 'once' },
       budget,
     )
     if (outcome.kind === 'applied') return DONE
@@ -170,7 +172,7 @@ export class LeaderKey {
   }
 
   /** Whether the lock in this member's name must not be used yet, because the conditions of the election are still to be checked. */
-  get isUnproven(): boolean {
+  get isUnverified(): boolean {
     return this.#uncheckedConditions !== null
   }
 
@@ -191,10 +193,10 @@ export class LeaderKey {
       return DONE
     }
     // The election was decided on outdated keys, so the cache must be read anew.
-    this.#tree.contradict?.('what decided the election has changed')
+    this.#tree.invalidateCache?.('what decided the election has changed')
     const text = this.#name
-    const when: Write['when'] = [[{ kind: 'text', key: LEADER, text }]]
-    const outcome = await checkedWrite(this.#tree, { key: LEADER, to: null, when, effort: 'persist' }, budget)
+    const onlyIf: Write['onlyIf'] = [[{ kind: 'text', key: LEADER, text }]]
+    const outcome = await checkedWrite(this.#tree, { key: LEADER, newValue: null, onlyIf, effort: 'persist' }, budget)
     if (outcome.kind === 'forbidden' || outcome.kind === 'unknown') return { kind: 'unknown', reason: outcome.reason }
     this.#uncheckedConditions = null
     return { kind: 'refused', reason: 'what decided the election has changed in the DCS since' }
@@ -205,9 +207,9 @@ export class LeaderKey {
     return proof.kind === 'done' ? { kind: 'done', value: lease } : proof
   }
 
-  #write(when: Write['when'], budget: Budget): Promise<WriteOutcome> {
-    const to = { text: this.#name, onSession: true }
-    return checkedWrite(this.#tree, { key: LEADER, to, when, effort: 'persist' }, budget)
+  #write(onlyIf: Write['onlyIf'], budget: Budget): Promise<WriteOutcome> {
+    const newValue = { text: this.#name, onSession: true }
+    return checkedWrite(this.#tree, { key: LEADER, newValue, onlyIf, effort: 'persist' }, budget)
   }
 
   /** Returns the lease if a write was refused only because the leader key already belongs to this member's current session. */

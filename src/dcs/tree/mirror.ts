@@ -1,14 +1,16 @@
 import type { StoredValue } from '../../cluster/keys/stored.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
-import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
-import type { DcsTiming, StoreEvent } from '../../ports/dcs.ts'
-import type { Log } from '../../ports/log.ts'
+import { type Budget, withBudget } from '../../ports/clock.ts'
+import type { StoreEvent } from '../../ports/dcs.ts'
+import { type StoreOutcome } from '../../ports/dcs.ts'
 import { Cache, type Change, type Listing } from './cache.ts'
+import { type AdapterContext } from './context.ts'
 import { eventOf } from './events.ts'
 import { isKnownKey } from './known-keys.ts'
-import { OwnWrites } from './own-writes.ts'
+import { type OwnWrite, OwnWrites } from './own-writes.ts'
 import { isNewer } from './revision.ts'
 import { SizeWatch } from './size.ts'
+import { type Keys, type Write } from './tree.ts'
 
 /** How an adapter reports the keys of the DCS and their changes. */
 export interface Source {
@@ -24,10 +26,10 @@ export interface Sink {
   began(): void
   /**
    * Reports changes in their order. The changes of one step of the DCS come in one call.
-   * @param complete the revision up to which everything has been reported, if that is not the one of the last change. It is for a DCS with
+   * @param completeUpTo the revision up to which everything has been reported, if that is not the one of the last change. It is for a DCS with
    * several watches, which do not wait for each other
    */
-  changed(changes: readonly Change[], complete?: string): void
+  changed(changes: readonly Change[], completeUpTo?: string): void
   /** Reports the whole tree again, for a DCS that answers a change with a full listing. */
   listed(listing: Listing): void
 }
@@ -45,14 +47,7 @@ export function watchFailure(reason: string): WatchEnd {
   return { reason, expected: false }
 }
 
-export interface MirrorDeps {
-  /** The name of the DCS, for the log. */
-  readonly store: string
-  readonly clock: Clock
-  readonly log: Log
-  readonly timing: () => DcsTiming
-  readonly notify: (event: StoreEvent) => void
-}
+type MirrorDeps = Pick<AdapterContext, 'dcsName' | 'clock' | 'log' | 'timing' | 'notify'>
 
 /** The pause after a failed attempt to list or to watch. */
 const REBUILD_PAUSE_MS = 1000
@@ -63,10 +58,8 @@ const REBUILD_PAUSE_MS = 1000
  */
 export class Mirror {
   readonly cache = new Cache()
-  /** This agent's writes in progress, whose changes notify no listener. */
   readonly ownWrites = new OwnWrites()
-  /** The most recent reason why the copy could not be used. */
-  trouble = 'not connected yet'
+  lastFailure = 'not connected yet'
   readonly #source: Source
   readonly #deps: MirrorDeps
   readonly #size: SizeWatch
@@ -76,7 +69,7 @@ export class Mirror {
   #watch = new AbortController()
   #ready = false
   /** A write was refused after the current listing began, so that listing may be outdated and must not be used. */
-  #contradicted = false
+  #isListingOutdated = false
   /** A reader was told that the DCS is unreachable, so the listeners get an event when it is reachable again. */
   #wasUnreachable = false
   /** Since when the DCS is known to have a newer revision than the copy. */
@@ -107,7 +100,7 @@ export class Mirror {
   /** The copy may be outdated. Lists and watches anew at once. */
   drop(why: string): void {
     if (!this.#ready) return
-    this.#deps.log.debug(`${this.#deps.store} watch dropped: ${why}`)
+    this.#deps.log.debug(`${this.#deps.dcsName} watch dropped: ${why}`)
     this.#ready = false
     this.#watch.abort()
   }
@@ -116,8 +109,8 @@ export class Mirror {
    * Drops the copy because a refused write has shown that it is outdated. Unlike `drop`, this also discards the listing of a watch that is still
    * opening.
    */
-  contradict(why: string): void {
-    this.#contradicted = true
+  invalidate(why: string): void {
+    this.#isListingOutdated = true
     this.drop(why)
   }
 
@@ -141,19 +134,24 @@ export class Mirror {
   async refresh(budget: Budget): Promise<boolean> {
     if (!this.#ready) return false
     const listed = await this.#list(budget)
-    if (typeof listed === 'string') this.trouble = listed
+    if (typeof listed === 'string') this.lastFailure = listed
     return typeof listed !== 'string'
   }
 
+  async read(budget: Budget, maxSilenceMs: number): Promise<StoreOutcome<Keys>> {
+    if (!(await this.whenCurrent(budget, maxSilenceMs))) return { kind: 'unknown', reason: this.lastFailure }
+    return { kind: 'done', value: this.cache.keys }
+  }
+
   /**
-   * Waits until the copy can be relied on. If the DCS has been ahead for `patienceMs` and the watch has reported nothing, a listing has to confirm
+   * Waits until the copy can be relied on. If the DCS has been ahead for `maxSilenceMs` and the watch has reported nothing, a listing has to confirm
    * the copy, because the watch may be connected to a hung server through a proxy that still works.
    * @returns false if the budget ended first, or that listing has failed
    */
-  async whenCurrent(budget: Budget, patienceMs: number): Promise<boolean> {
+  async whenCurrent(budget: Budget, maxSilenceMs: number): Promise<boolean> {
     if (!(await this.#whenReady(budget))) return false
     const { clock } = this.#deps
-    if (this.#behindSince === null || clock.now() < later(this.#behindSince, patienceMs)) return true
+    if (this.#behindSince === null || clock.now() < later(this.#behindSince, maxSilenceMs)) return true
     const unknownChanges = await this.#list(budget)
     if (typeof unknownChanges === 'string') return false
     this.#behindSince = null
@@ -179,20 +177,20 @@ export class Mirror {
   }
 
   async #run(): Promise<void> {
-    const { clock, log, store } = this.#deps
+    const { clock, log, dcsName } = this.#deps
     while (!this.#end.signal.aborted) {
       this.#watch = new AbortController()
       const begunAt = clock.now()
       const end = await this.#follow(this.#watch.signal).catch((error: unknown) => {
         // A bug here or in a listener must not end the watch for ever.
-        log.error(`Unexpected exception while following ${store}`, error)
+        log.error(`Unexpected exception while following ${dcsName}`, error)
         return watchFailure('unexpected exception')
       })
       const wasReady = this.#ready
       this.#ready = false
       if (this.#end.signal.aborted) break
-      log.debug(`${store} watch ended: ${end.reason}`)
-      if (!end.expected) this.trouble = end.reason
+      log.debug(`${dcsName} watch ended: ${end.reason}`)
+      if (!end.expected) this.lastFailure = end.reason
       // The next watch begins at once, unless the server ends every watch as soon as it has begun.
       if (end.expected || (wasReady && elapsedMs(begunAt, clock.now()) > REBUILD_PAUSE_MS)) continue
       await clock.sleep(REBUILD_PAUSE_MS, this.#end.signal)
@@ -203,13 +201,13 @@ export class Mirror {
   /** Lists, then watches until something ends it. */
   async #follow(signal: AbortSignal): Promise<WatchEnd> {
     const { clock, timing } = this.#deps
-    this.#contradicted = false
+    this.#isListingOutdated = false
     const listed = await withBudget(clock, timing().retryTimeoutMs, signal, (budget) => this.#list(budget))
     if (signal.aborted) return WATCH_DROPPED
     if (typeof listed === 'string') return watchFailure(listed)
     const sink: Sink = {
-      began: () => (this.#contradicted ? this.#watch.abort() : this.#becomeReady()),
-      changed: (changes, complete) => this.#applyChanges(changes, complete),
+      began: () => (this.#isListingOutdated ? this.#watch.abort() : this.#becomeReady()),
+      changed: (changes, completeUpTo) => this.#applyChanges(changes, completeUpTo),
       listed: (listing) => void this.#applyListing(listing),
     }
     return this.#source.follow(this.cache.revision, sink, signal)
@@ -231,14 +229,14 @@ export class Mirror {
     return unknownChanges.length
   }
 
-  #applyChanges(changes: readonly Change[], complete = changes.at(-1)?.revision): void {
+  #applyChanges(changes: readonly Change[], completeUpTo = changes.at(-1)?.revision): void {
     const applied: Applied[] = []
     for (const change of changes.filter(({ key }) => isKnownKey(key))) {
       const before = this.cache.apply(change)
       // `before` is undefined if the cache has ignored the change as outdated, and `null` if the key is new.
       if (before !== undefined) applied.push({ change, before })
     }
-    if (complete !== undefined) this.cache.advanceTo(complete)
+    if (completeUpTo !== undefined) this.cache.advanceTo(completeUpTo)
     this.#behindSince = null
     this.#notify(applied)
   }
@@ -249,7 +247,7 @@ export class Mirror {
     const events = new Set<StoreEvent>()
     for (const { change, before } of applied) {
       if (this.ownWrites.explains(change)) continue
-      const event = eventOf(change.key, { before: before?.text ?? null, after: change.to?.text ?? null })
+      const event = eventOf(change.key, { before: before?.text ?? null, after: change.newValue?.text ?? null })
       if (event) events.add(event)
     }
     for (const event of events) this.#deps.notify(event)
@@ -272,4 +270,17 @@ export class Mirror {
 interface Applied {
   readonly change: Change
   readonly before: StoredValue | null
+}
+
+/** Runs `send`, whose changes must not wake the HA loop. A client has no mirror. */
+export function asOwnWrites<T>(mirror: Mirror | null, writes: readonly OwnWrite[], send: () => Promise<T>): Promise<T> {
+  return mirror ? mirror.ownWrites.during(writes, send) : send()
+}
+
+export function asOwnWrite<T>(mirror: Mirror | null, { key, newValue }: Write, send: () => Promise<T>): Promise<T> {
+  return asOwnWrites(mirror, [{ key, text: newValue?.text ?? null }], send)
+}
+
+export function deletionsOf(keys: Keys | undefined): readonly OwnWrite[] {
+  return [...(keys?.keys() ?? [])].map((key) => ({ key, text: null }))
 }

@@ -45,8 +45,8 @@ export class NameClaim {
     return this.#objection
   }
 
-  /** @returns the view to decide on. For a displaced agent it names a leader that is no member, so that the agent neither leads nor replicates. */
-  judge(view: ClusterView): ClusterView {
+  /** For a displaced agent the view names a leader that is no member, so that the agent neither leads nor replicates. */
+  viewToDecideOn(view: ClusterView): ClusterView {
     const key = memberNamed(view, this.#name)
     if (key) this.checkMemberKey(key)
     // The rival's member key is gone. This agent stays displaced while the leader key has this member's name, because the rival's lease may still

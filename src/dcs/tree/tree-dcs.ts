@@ -1,9 +1,6 @@
 /*
- * Implements the `Dcs` port once for all backends. Each backend's adapter provides a `Tree`: reads and conditional writes of the cluster's keys, and
- * a local cache of them (`copy`). This class knows what each key holds and when it may be written, and skips writes that would change nothing.
- *
- * The condition of a write (`when`) is a list of alternatives, each a list of conditions that must all hold. The effort `once` tries each DCS server
- * once, and `persist` retries until the deadline.
+ * Implements the `Dcs` port once for all backends, each of which provides a `Tree`. This class knows what each key holds and when it may be written,
+ * and skips writes that would change nothing.
  */
 import { type FailoverRequest, printFailoverRequest } from '../../cluster/keys/failover-request.ts'
 import { type HistoryRecord, printHistory } from '../../cluster/keys/history.ts'
@@ -27,10 +24,9 @@ import {
   type SyncWrite,
 } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
+import { checkedWrite, splitConditions, unchangedSince } from './conditions.ts'
 import { LeaderKey } from './leader-key.ts'
 import { NameClaim } from './name-claim.ts'
-import { splitConditions, unchangedSince } from './one-step.ts'
-import { checkedWrite } from './refusal.ts'
 import { sameContent } from './same-content.ts'
 import type { StartOutcome, Store, StoreIdentity } from './store.ts'
 import { ALWAYS, type Condition, type Keys, type Tree, type Write, type WriteOutcome } from './tree.ts'
@@ -72,11 +68,9 @@ export class TreeDcs implements Store {
       return read
     }
     const stored = this.#viewOf(read.value)
-    const view = this.#nameClaim?.judge(stored) ?? stored
+    const view = this.#nameClaim?.viewToDecideOn(stored) ?? stored
     if (!this.#lock || view.leader?.name !== this.#name) return { kind: 'done', value: view }
-    // The leader key names this member, but the conditions of its election have not been verified since the write. The conditions are that the keys
-    // on which the election was decided still have the same versions.
-    if (this.#lock.isUnproven) {
+    if (this.#lock.isUnverified) {
       const proof = await this.#lock.verifyElectionBasis(budget)
       // A condition of the election no longer held, so `verifyElectionBasis` has just released the lock, which the view still shows.
       if (proof.kind === 'refused') return { kind: 'done', value: { ...view, leader: null } }
@@ -123,7 +117,7 @@ export class TreeDcs implements Store {
     return this.#tree.losesSessions === true
   }
 
-  /** Whether the DCS stores the lock and `status` in one object, so that a renewal can write both. `atomic` lists such groups of keys. */
+  /** Whether the DCS stores the lock and `status` in one object, so that a renewal can write both. */
   get renewalTakesStatus(): boolean {
     const { atomic } = this.#tree
     return atomic !== 'tree' && atomic.some((group) => group.includes(KEYS.leader) && group.includes(KEYS.status))
@@ -132,9 +126,8 @@ export class TreeDcs implements Store {
   async renew(view: ClusterView, budget: Budget, mayCreate?: boolean, status?: Status): Promise<StoreOutcome<Lease>> {
     const document = status && this.renewalTakesStatus ? printStatus(status) : null
     const hasStatusChanged = document !== null && !this.#storedIfSame(KEYS.status, document)
-    // A DCS that stores `status` together with the lock writes it in the same request as the renewal.
-    const beside = hasStatusChanged ? { key: KEYS.status, text: printJson(document) } : undefined
-    return this.#refusalIfDisplaced() ?? this.#lock?.renew(view, budget, mayCreate, beside) ?? NO_LOCK
+    const extraWrite = hasStatusChanged ? { key: KEYS.status, text: printJson(document) } : undefined
+    return this.#refusalIfDisplaced() ?? this.#lock?.renew(view, budget, mayCreate, extraWrite) ?? NO_LOCK
   }
 
   /** Writes the leader key even if another member holds it. */
@@ -147,7 +140,7 @@ export class TreeDcs implements Store {
   }
 
   ownLockVersion(): Version | null {
-    const known = this.#tree.copy?.get(KEYS.leader)
+    const known = this.#tree.cachedKeys?.get(KEYS.leader)
     return known?.text === this.#name ? known.version : null
   }
 
@@ -161,7 +154,7 @@ export class TreeDcs implements Store {
     if (read.kind !== 'done') return read
     // Where a listing is slow, the answer has only the keys that were named.
     const hasMembers = [...read.value.keys()].some((key) => key.startsWith(KEYS.members))
-    const keys = hasMembers ? read.value : new Map([...(this.#tree.copy ?? []), ...read.value])
+    const keys = hasMembers ? read.value : new Map([...(this.#tree.cachedKeys ?? []), ...read.value])
     return { kind: 'done', value: viewFromKeys(keys) }
   }
 
@@ -189,7 +182,7 @@ export class TreeDcs implements Store {
   }
 
   #ownMemberKey(): Member | null {
-    const stored = this.#tree.copy?.get(`${KEYS.members}${this.#name}`)
+    const stored = this.#tree.cachedKeys?.get(`${KEYS.members}${this.#name}`)
     return stored ? parseMember(this.#name, stored.text, stored.version, stored.session) : null
   }
 
@@ -205,13 +198,13 @@ export class TreeDcs implements Store {
     const known = this.#storedIfSame(key, data)
     if (known) {
       const { text, session } = known
-      const kept = await this.#tree.prolong({ key, text, session, always: false }, budget)
+      const kept = await this.#tree.prolong({ key, text, session, mustAskDcs: false }, budget)
       if (kept.kind === 'kept') return { kind: 'done', value: known.version }
       if (kept.kind === 'forbidden') return { kind: 'refused', reason: kept.reason }
       if (kept.kind === 'unknown') return kept
     }
-    const to = { text: printJson(data), onSession: true }
-    return asVersion(await checkedWrite(this.#tree, { key, to, when: ALWAYS, effort: 'once' }, budget))
+    const newValue = { text: printJson(data), onSession: true }
+    return asVersion(await checkedWrite(this.#tree, { key, newValue, onlyIf: ALWAYS, effort: 'once' }, budget))
   }
 
   writeStatus(status: Status, budget: Budget): Promise<StoreOutcome> {
@@ -251,9 +244,8 @@ export class TreeDcs implements Store {
     return asVersion(await this.#put(KEYS.sync, document, [[unchangedSince(KEYS.sync, seen)]], 'persist', budget))
   }
 
-  async deleteSync(seen: Version | null, budget: Budget): Promise<StoreOutcome> {
-    const when = unlessChanged(KEYS.sync, seen)
-    return asDone(await checkedWrite(this.#tree, { key: KEYS.sync, to: null, when, effort: 'persist' }, budget))
+  deleteSync(seen: Version | null, budget: Budget): Promise<StoreOutcome> {
+    return this.#delete(KEYS.sync, unlessChanged(KEYS.sync, seen), budget)
   }
 
   async writeInitialize(
@@ -262,23 +254,21 @@ export class TreeDcs implements Store {
     budget: Budget,
   ): Promise<StoreOutcome> {
     // The empty `initialize` key of a running bootstrap is bound to its member's session, so that it cannot block the cluster for ever.
-    const to = { text: value, onSession: value === '' && this.#lock !== null }
-    let when: Write['when'] = options.createOnly ? [[{ kind: 'absent', key: KEYS.initialize }]] : ALWAYS
+    const newValue = { text: value, onSession: value === '' && this.#lock !== null }
+    let onlyIf: Write['onlyIf'] = options.createOnly ? [[{ kind: 'absent', key: KEYS.initialize }]] : ALWAYS
     if (options.replaces !== undefined) {
       // The condition uses the version, because etcd v2 cannot compare with an empty text.
       const read = await this.#tree.readAll(budget, [KEYS.initialize])
       if (read.kind !== 'done') return read
       const present = read.value.get(KEYS.initialize)
       if (present?.text !== options.replaces) return { kind: 'refused', reason: 'the key initialize has changed' }
-      when = [[unchangedSince(KEYS.initialize, present.version)]]
+      onlyIf = [[unchangedSince(KEYS.initialize, present.version)]]
     }
-    return asDone(await checkedWrite(this.#tree, { key: KEYS.initialize, to, when, effort: 'persist' }, budget))
+    return asDone(await checkedWrite(this.#tree, { key: KEYS.initialize, newValue, onlyIf, effort: 'persist' }, budget))
   }
 
-  async deleteInitialize(budget: Budget): Promise<StoreOutcome> {
-    return asDone(
-      await checkedWrite(this.#tree, { key: KEYS.initialize, to: null, when: ALWAYS, effort: 'persist' }, budget),
-    )
+  deleteInitialize(budget: Budget): Promise<StoreOutcome> {
+    return this.#delete(KEYS.initialize, ALWAYS, budget)
   }
 
   async deleteCluster(budget: Budget): Promise<StoreOutcome> {
@@ -310,12 +300,26 @@ export class TreeDcs implements Store {
 
   /** The key, if it is known to have this content already. */
   #storedIfSame(key: string, document: Json): StoredValue | null {
-    const known = this.#tree.copy?.get(key)
+    const known = this.#tree.cachedKeys?.get(key)
     return known && sameContent(parseJson(known.text), document) ? known : null
   }
 
-  #put(key: string, document: Json, when: Write['when'], effort: RetryPolicy, budget: Budget): Promise<WriteOutcome> {
-    return checkedWrite(this.#tree, { key, to: { text: printJson(document), onSession: false }, when, effort }, budget)
+  #put(
+    key: string,
+    document: Json,
+    onlyIf: Write['onlyIf'],
+    effort: RetryPolicy,
+    budget: Budget,
+  ): Promise<WriteOutcome> {
+    return checkedWrite(
+      this.#tree,
+      { key, newValue: { text: printJson(document), onSession: false }, onlyIf, effort },
+      budget,
+    )
+  }
+
+  async #delete(key: string, onlyIf: Write['onlyIf'], budget: Budget): Promise<StoreOutcome> {
+    return asDone(await checkedWrite(this.#tree, { key, newValue: null, onlyIf, effort: 'persist' }, budget))
   }
 
   /**
@@ -326,10 +330,9 @@ export class TreeDcs implements Store {
     if (this.#storedIfSame(key, document)) return DONE
     const notOurs: StoreOutcome = { kind: 'refused', reason: 'the leader key is not ours' }
     let condition: Condition = { kind: 'text', key: KEYS.leader, text: this.#name }
-    // `beyond` lists the conditions that this DCS cannot check atomically with a write of `key`.
-    if (splitConditions(this.#tree.atomic, key, [condition]).beyond.length > 0) {
-      const { copy } = this.#tree
-      const read = copy ? ({ kind: 'done', value: copy } as const) : await this.#tree.readAll(budget)
+    if (splitConditions(this.#tree.atomic, key, [condition]).separate.length > 0) {
+      const { cachedKeys } = this.#tree
+      const read = cachedKeys ? ({ kind: 'done', value: cachedKeys } as const) : await this.#tree.readAll(budget)
       if (read.kind !== 'done') return read
       if (read.value.get(KEYS.leader)?.text !== this.#name) return notOurs
       condition = unchangedSince(key, read.value.get(key)?.version ?? null)
@@ -340,7 +343,7 @@ export class TreeDcs implements Store {
 }
 
 /** The condition that the key still has the version `seen`. With `null` the write is unconditional. */
-function unlessChanged(key: string, seen: Version | null): Write['when'] {
+function unlessChanged(key: string, seen: Version | null): Write['onlyIf'] {
   return seen === null ? ALWAYS : [[unchangedSince(key, seen)]]
 }
 

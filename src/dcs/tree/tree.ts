@@ -19,16 +19,16 @@ export interface Tree {
   /** The adapter itself can tell two agents with the same member name apart, so the check in `name-claim.ts` is not needed. */
   readonly separatesNamesakes?: boolean
   /**
-   * The cached keys: those that are known without a request, including this agent's own writes; `null`: nothing certain is known. It is the same
+   * The keys that are known without a request, including this agent's own writes; `null`: nothing certain is known. It is the same
    * object as long as nothing changes. An adapter may always return `null`, which only causes more requests to the DCS.
    */
-  readonly copy: Keys | null
+  readonly cachedKeys: Keys | null
   /** The ID of this agent's session, as in `StoredValue.session` of the keys that are bound to it; `null`: there is none yet, or this is a client. */
   readonly session: string | null
 
   /** Waits, for ever unless the signal ends it, until the store can be used. See `waitForStore`. */
   start(signal: AbortSignal): Promise<StartOutcome>
-  /** The keys for a decision: the copy where it is certain to be up to date, else what the store answers. Never `refused`. */
+  /** The keys for a decision: the cached ones where they are certain to be up to date, else what the store answers. Never `refused`. */
   read(budget: Budget): Promise<StoreOutcome<Keys>>
   /**
    * Asks the DCS for its latest state. If the prefix names no Citus group, the keys of all groups are included, such as `0/leader`. Never `refused`.
@@ -44,15 +44,15 @@ export interface Tree {
   /**
    * Prolongs the life of the key `held`. A DCS with one session for all keys prolongs that session, and one with a TTL for each key prolongs this
    * key. If the DCS can check in the same step that the key is unchanged, the adapter should do so.
-   * @param beside another key of the same group of `atomic`, to be written in the same step
+   * @param extraWrite another key of the same group of `atomic`, to be written in the same step
    */
-  prolong(held: HeldKey, budget: Budget, beside?: ExtraWrite): Promise<KeepOutcome>
-  /** The DCS has shown that the copy is outdated: the next `read` must not use it. Only a tree whose `read` may lag needs this. */
-  contradict?(why: string): void
+  prolong(held: HeldKey, budget: Budget, extraWrite?: ExtraWrite): Promise<ProlongOutcome>
+  /** The DCS has shown that the cache is outdated: the next `read` must not use it. Only a tree whose `read` may lag needs this. */
+  invalidateCache?(why: string): void
   /** Deletes everything below the prefix. */
   deleteAll(budget: Budget): Promise<WriteOutcome>
 
-  /** This is called once, before `start`. The listener hears of changes by other clients, each after `copy` shows it. See `Mirror`. */
+  /** This is called once, before `start`. The listener hears of changes by other clients, each after `cachedKeys` shows it. See `Mirror`. */
   listen(listener: (event: StoreEvent) => void): void
   /** Takes new timings. The next operation that needs a session creates one with the new ttl. */
   configure(timing: DcsTiming): void
@@ -66,7 +66,7 @@ export type Keys = ReadonlyMap<string, StoredValue>
 
 /**
  * With `tree`, the conditions of a write may concern any keys. Otherwise this lists the groups of keys that can be checked together, such
- * as those of one object; a key in no group is alone. `TreeDcs` checks a condition on a key of another group separately (`one-step.ts`).
+ * as those of one object; a key in no group is alone. `TreeDcs` checks a condition on a key of another group separately (`conditions.ts`).
  */
 export type Atomic = 'tree' | readonly (readonly string[])[]
 
@@ -78,9 +78,9 @@ export type Condition =
 export interface Write {
   readonly key: string
   /** `null` deletes the key. A key that is already missing counts as deleted. */
-  readonly to: NewValue | null
+  readonly newValue: NewValue | null
   /** All conditions of at least one of these alternatives must hold. `ALWAYS` writes unconditionally. */
-  readonly when: readonly (readonly Condition[])[]
+  readonly onlyIf: readonly (readonly Condition[])[]
   /** How hard the adapter retries the write within its budget. */
   readonly effort: RetryPolicy
   /**
@@ -92,7 +92,7 @@ export interface Write {
   readonly strictVersion?: true
 }
 
-export const ALWAYS: Write['when'] = [[]]
+export const ALWAYS: Write['onlyIf'] = [[]]
 
 export interface NewValue {
   readonly text: string
@@ -120,7 +120,7 @@ export interface HeldKey {
   /** The session that the key was last seen on. */
   readonly session: string | null
   /** `false`: the request may be skipped if the session was prolonged less than half a `loop_wait` ago. */
-  readonly always: boolean
+  readonly mustAskDcs: boolean
 }
 
 /** A second key that is written in the same request as a renewal. */
@@ -129,7 +129,7 @@ export interface ExtraWrite {
   readonly text: string
 }
 
-export type KeepOutcome =
+export type ProlongOutcome =
   /** The key lives for the length of the lease. */
   | { readonly kind: 'kept'; readonly lease: Lease }
   /** The key is gone, has another value or is bound to another session, so it has to be written. */

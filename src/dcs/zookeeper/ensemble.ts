@@ -47,8 +47,8 @@ export class Ensemble {
     return all.length > 0 ? all : reasons.join(', ')
   }
 
-  /** Polls Exhibitor until the signal aborts. */
-  follow(signal: AbortSignal): void {
+  /** Does nothing unless Exhibitor is configured. */
+  pollExhibitor(signal: AbortSignal): void {
     void this.#exhibitor?.follow(signal)
   }
 }

@@ -6,12 +6,12 @@ import { SINGLE_KEYS } from '../tree/known-keys.ts'
 import type { Keys } from '../tree/tree.ts'
 import type { Session, ZooKeeperReply } from './session.ts'
 import type { Connection } from './wire/connection.ts'
+import { type JuteReader } from './wire/jute.ts'
 import { pathAndWatch, pathOnly, REQUEST, readStat, type Stat, ZK_ERROR, zkErrorText } from './wire/protocol.ts'
 
 /** A znode as ZooKeeper returns it. */
 export interface Node {
   readonly text: string
-  /** `stat.writtenBy` is the zxid, ZooKeeper's transaction ID, of the last write. It serves as the key's version. */
   readonly stat: Stat
 }
 
@@ -46,14 +46,14 @@ export function asKeys({ found }: Nodes): Keys {
   )
 }
 
-/** Converts the znodes for the agent's mirror, in which `to` is a key's value. A blank `sync` key is left out. */
+/** A blank `sync` key is left out. */
 export function asListing({ zxid, found }: Nodes): Listing {
   const keys = [...found].map(([key, node]) => ({
     key,
     revision: String(node.stat.writtenBy),
-    to: storedValue(key, node),
+    newValue: storedValue(key, node),
   }))
-  return { revision: String(zxid), keys: keys.filter(({ to }) => to !== null) }
+  return { revision: String(zxid), keys: keys.filter(({ newValue }) => newValue !== null) }
 }
 
 /** A read has failed. `code` is ZooKeeper's error, or `null` if the answer was lost. */
@@ -151,9 +151,7 @@ export class NodeReader {
     return nullIfMissing(await this.#ask(REQUEST.getChildren, body, (reader) => reader.texts()))
   }
 
-  #ask<T>(
-    ...[type, body, read]: [number, Buffer, Parameters<typeof Session.prototype.ask<T>>[3]]
-  ): Promise<ZooKeeperReply<T>> {
+  #ask<T>(type: number, body: Buffer, read: (reader: JuteReader) => T): Promise<ZooKeeperReply<T>> {
     return this.#session.ask(this.#connection, type, body, read, this.#budget)
   }
 }

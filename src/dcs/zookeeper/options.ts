@@ -2,9 +2,9 @@ import { isIP } from 'node:net'
 import { isPort } from '../../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, parseBool, parseInteger, textForm, textItems } from '../../cluster/text/values.ts'
-import type { Problem } from '../../config/types.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
 import { SectionReader } from '../section-reader.ts'
+import { type ParsedSection } from '../tree/store.ts'
 import type { AclEntry } from './wire/protocol.ts'
 
 export interface ServerAddress {
@@ -13,7 +13,7 @@ export interface ServerAddress {
   readonly port: number
 }
 
-/** The parsed section `zookeeper` or `parseExhibitor` (spec dcs.md 3.5, 3.6). */
+/** The parsed section `zookeeper` or `exhibitor` (spec dcs.md 3.5, 3.6). */
 export interface ZooKeeperOptions {
   readonly servers: readonly ServerAddress[] | ExhibitorOptions
   /** The prefix of each path, such as `/chroot`. It may be empty. */
@@ -31,16 +31,15 @@ export interface ExhibitorOptions {
   readonly pollMs: number
 }
 
-export type ZooKeeperOptionsOutcome =
-  | { readonly kind: 'options'; readonly options: ZooKeeperOptions }
-  | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
-
 const DEFAULT_PORT = 2181
 const DEFAULT_POLL_S = 300
 const PERMISSIONS: Readonly<Record<string, number>> = { READ: 1, WRITE: 2, CREATE: 4, DELETE: 8, ADMIN: 16, ALL: 31 }
 const ANYBODY: AclEntry = { permissions: 31, scheme: 'world', id: 'anyone' }
 
-export function parseZooKeeperOptions(section: JsonObject, name: 'zookeeper' | 'exhibitor'): ZooKeeperOptionsOutcome {
+export function parseZooKeeperOptions(
+  section: JsonObject,
+  name: 'zookeeper' | 'exhibitor',
+): ParsedSection<ZooKeeperOptions> {
   const reader = new SectionReader(section, name, DEFAULT_PORT)
   const { servers, chroot } =
     name === 'exhibitor' ? { servers: parseExhibitor(section, reader), chroot: '' } : parseEnsemble(section, reader)

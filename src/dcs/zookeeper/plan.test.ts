@@ -5,14 +5,19 @@ import type { Condition, NewValue } from '../tree/tree.ts'
 import type { Node } from './nodes.ts'
 import { stepsFor } from './plan.ts'
 
-const node = (text: string, owner = 0n): Node => ({ text, stat: { createdBy: 1n, writtenBy: 9n, version: 3, owner } })
+const node = (text: string, owner = 0n): Node => ({ text, stat: { writtenBy: 9n, version: 3, owner } })
 const shared = (text: string): NewValue => ({ text, onSession: false })
 const own = (text: string): NewValue => ({ text, onSession: true })
 
 /** Returns the ZooKeeper operations that a write of `key` needs, as text. The writing agent has session 7. */
-function steps(key: string, to: NewValue | null, found: Record<string, Node>, when: readonly Condition[] = []): string {
+function steps(
+  key: string,
+  newValue: NewValue | null,
+  found: Record<string, Node>,
+  onlyIf: readonly Condition[] = [],
+): string {
   const terms = { path: (name: string) => `/${name}`, session: 7n, acl: [] }
-  return stepsFor({ key, to }, when, new Map(Object.entries(found)), terms)
+  return stepsFor({ key, newValue }, onlyIf, new Map(Object.entries(found)), terms)
     .map((step) => {
       const version = step.kind === 'create' ? (step.ephemeral ? 'ephemeral' : 'lasting') : step.version
       return `${step.kind} ${step.path} ${version}`
@@ -25,8 +30,8 @@ test('for fast failover (strictVersion), a write of the leader znode also raises
     ['leader', node('a', 7n)],
     ['initialize', node('1')],
   ])
-  const strict = (to: NewValue | null): readonly string[] =>
-    stepsFor({ key: 'leader', to, strictVersion: true }, [{ kind: 'text', key: 'leader', text: 'a' }], found, {
+  const strict = (newValue: NewValue | null): readonly string[] =>
+    stepsFor({ key: 'leader', newValue, strictVersion: true }, [{ kind: 'text', key: 'leader', text: 'a' }], found, {
       path: (name) => name,
       session: 7n,
       acl: [],
@@ -62,15 +67,15 @@ test('a write sets, recreates or only checks a znode, depending on the session t
 })
 
 test('the transaction that creates the leader key also checks that the status and sync keys are as the member read them, including that a missing key is still missing', () => {
-  const when: Condition[] = [
+  const onlyIf: Condition[] = [
     { kind: 'absent', key: 'leader' },
     { kind: 'version', key: 'status', version: version('9') },
     { kind: 'absent', key: 'sync' },
   ]
   assert.equal(
-    steps('leader', own('a'), { status: node('s') }, when),
+    steps('leader', own('a'), { status: node('s') }, onlyIf),
     'check /status 3, create /sync lasting, delete /sync -1, create /leader ephemeral',
   )
   // A key whose znode contains only `{}` is treated as missing, so the transaction checks the version of that znode.
-  assert.match(steps('leader', own('a'), { status: node('s'), sync: node('{}') }, when), /check \/sync 3/)
+  assert.match(steps('leader', own('a'), { status: node('s'), sync: node('{}') }, onlyIf), /check \/sync 3/)
 })

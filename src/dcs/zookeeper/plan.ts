@@ -26,7 +26,7 @@ export const REVOCATION_GUARD_KEY = KEYS.initialize
  * changed since.
  */
 export function stepsFor(
-  { key, to, strictVersion }: Pick<Write, 'key' | 'to' | 'strictVersion'>,
+  { key, newValue, strictVersion }: Pick<Write, 'key' | 'newValue' | 'strictVersion'>,
   conditions: readonly Condition[],
   found: ReadonlyMap<string, Node>,
   { path, session, acl }: WriteContext,
@@ -36,32 +36,35 @@ export function stepsFor(
   const guardNode = strictVersion && found.get(REVOCATION_GUARD_KEY)
   if (guardNode) {
     const seen = { path: path(REVOCATION_GUARD_KEY), version: guardNode.stat.version }
-    checks.push(to ? { kind: 'set', text: guardNode.text, ...seen } : { kind: 'check', ...seen })
+    checks.push(newValue ? { kind: 'set', text: guardNode.text, ...seen } : { kind: 'check', ...seen })
   }
   const node = found.get(key)
   const isGuarded = conditions.some((condition) => condition.key === key)
   const version = node && isGuarded ? node.stat.version : ANY_VERSION
   const at = path(key)
-  if (to === null) {
+  if (newValue === null) {
     if (!node) return checks
     if (isBlankable(key)) return [...checks, { kind: 'set', path: at, text: BLANK, version }]
     return [...checks, { kind: 'delete', path: at, version }]
   }
-  const owner = to.onSession && session !== null ? session : 0n
+  const owner = newValue.onSession && session !== null ? session : 0n
   // A znode cannot move to another session, so it is deleted and created again.
   const deleteFirst: Step[] = node && node.stat.owner !== owner ? [{ kind: 'delete', path: at, version }] : []
   if (!node || deleteFirst.length > 0) {
-    const versionBump: Step[] = strictVersion ? [{ kind: 'set', path: at, text: to.text, version: ANY_VERSION }] : []
+    const versionBump: Step[] = strictVersion
+      ? [{ kind: 'set', path: at, text: newValue.text, version: ANY_VERSION }]
+      : []
     return [
       ...checks,
       ...deleteFirst,
-      { kind: 'create', path: at, text: to.text, ephemeral: owner !== 0n, acl },
+      { kind: 'create', path: at, text: newValue.text, ephemeral: owner !== 0n, acl },
       ...versionBump,
     ]
   }
   // An unchanged znode is only checked, because Patroni members run a cycle for each write of the leader's znode, even one that changes nothing.
-  if (to.onSession && node.text === to.text && !strictVersion) return [...checks, { kind: 'check', path: at, version }]
-  return [...checks, { kind: 'set', path: at, text: to.text, version }]
+  if (newValue.onSession && node.text === newValue.text && !strictVersion)
+    return [...checks, { kind: 'check', path: at, version }]
+  return [...checks, { kind: 'set', path: at, text: newValue.text, version }]
 }
 
 /** ZooKeeper cannot check that a znode is missing, but the znode can be created and deleted in the same step. */

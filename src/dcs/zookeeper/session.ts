@@ -22,13 +22,10 @@ export interface SessionDeps {
   readonly credentials: ZooKeeperOptions['credentials']
 }
 
-/**
- * `fault`: the server has answered with an error code. `lost`: there is no usable answer, and `sent` says whether the
- * request may have arrived.
- */
+/** `lost`: there is no usable answer, and `sent` says whether the request may have arrived. */
 export type ZooKeeperReply<T> =
   | { readonly kind: 'answer'; readonly value: T; readonly zxid: bigint; readonly sentAt: Instant }
-  | { readonly kind: 'fault'; readonly code: number; readonly zxid: bigint }
+  | { readonly kind: 'error'; readonly code: number; readonly zxid: bigint }
   | { readonly kind: 'lost'; readonly reason: string; readonly sent: boolean }
 
 interface SessionState {
@@ -86,8 +83,8 @@ export class Session {
   }
 
   /** How long the ZooKeeper leader may take to learn of this session's activity. */
-  get reportMs(): number {
-    return this.#session?.lifetime.reportMs ?? 0
+  get reportDelayMs(): number {
+    return this.#session?.lifetime.reportDelayMs ?? 0
   }
 
   /** Records that the agent is still at work, so that pings keep its keys alive. */
@@ -130,7 +127,7 @@ export class Session {
     const reply = await connection.call(type, body, budget)
     if (reply.kind === 'lost') return reply
     const { fault, zxid, sentAt } = reply
-    if (fault !== 0) return { kind: 'fault', code: fault, zxid }
+    if (fault !== 0) return { kind: 'error', code: fault, zxid }
     try {
       return { kind: 'answer', value: read(reply.body), zxid, sentAt }
     } catch (error) {
@@ -141,10 +138,9 @@ export class Session {
     }
   }
 
-  /** @param leave ends the session at once, instead of letting it expire */
-  async close(leave: boolean): Promise<void> {
+  async close({ endsSession }: { readonly endsSession: boolean }): Promise<void> {
     const connection = this.#connection
-    if (leave && connection)
+    if (endsSession && connection)
       await withBudget(this.#deps.clock, 1000, new AbortController().signal, (b) => connection.leave(b))
     this.#closing.abort()
     connection?.close('closed by us')
@@ -164,18 +160,15 @@ export class Session {
     const isLast = ({ address, port }: Server): boolean => `${address}:${port}` === this.#lastFailedServer
     const reasons: string[] = []
     for (const server of [...servers.filter((one) => !isLast(one)), ...servers.filter(isLast)]) {
-      const limitMs = retryTimeoutMs / 3
-      let opened = await withBudget(clock, limitMs, this.#closing.signal, (budget) =>
-        this.#openConnection(server, budget),
-      )
+      const open = (): Promise<Opened> =>
+        withBudget(clock, retryTimeoutMs / 3, this.#closing.signal, (budget) => this.#openConnection(server, budget))
+      let opened = await open()
       // ZooKeeper answers a request for an expired session with a timeout of 0.
       if (opened.kind === 'open' && opened.welcome.timeoutMs <= 0) {
         log.info('The session has ended in ZooKeeper, asking for a new one')
         opened.connection.close('the session has ended')
         this.#session = null
-        opened = await withBudget(clock, limitMs, this.#closing.signal, (budget) =>
-          this.#openConnection(server, budget),
-        )
+        opened = await open()
       }
       if (this.#closing.signal.aborted) {
         if (opened.kind === 'open') opened.connection.close('closed by us')
@@ -238,8 +231,8 @@ export class Session {
   /**
    * Pings while the agent goes on calling `keepAlive`, and closes the connection if an answer is overdue.
    *
-   * A server tells the ZooKeeper leader of a client's activity only after up to `reportMs`, and the lock's lease counts from the last request that
-   * the leader is sure to know of (see `SessionLifetime`). The lease is therefore longest if a ping is sent just over `reportMs` before the next
+   * A server tells the ZooKeeper leader of a client's activity only after up to `reportDelayMs`, and the lock's lease counts from the last request that
+   * the leader is sure to know of (see `SessionLifetime`). The lease is therefore longest if a ping is sent just over `reportDelayMs` before the next
    * renewal of the lock. Besides that final ping, one is sent at least every half `loop_wait`.
    */
   async #pingLoop(connection: Connection, lifetime: SessionLifetime): Promise<void> {
@@ -248,7 +241,7 @@ export class Session {
     let pingedAt = clock.now()
     while (connection.ended === null) {
       // The last ping before the next renewal is sent early by half of `pauseMs`, so that its answer has time to arrive.
-      const finalPingMs = timing().loopWaitMs - lifetime.reportMs - pauseMs / 2
+      const finalPingMs = timing().loopWaitMs - lifetime.reportDelayMs - pauseMs / 2
       const finalPingAt = later(this.#keepAliveAt, finalPingMs)
       const leftMs = elapsedMs(clock.now(), finalPingAt)
       await clock.sleep(leftMs > 0 ? Math.min(pauseMs, leftMs) : pauseMs, connection.gone)

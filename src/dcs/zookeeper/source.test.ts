@@ -92,9 +92,9 @@ async function follower(t: TestContext, server: PretendedServer): Promise<Mirror
   const ensemble = new Ensemble([{ host: '127.0.0.1', port: await server.listen() }], deps)
   const session = new Session({ ...deps, ensemble, tls: () => null, credentials: [] })
   const source = new NodeSource({ ...deps, session, base: '/s/c' })
-  const mirror = new Mirror(source, { ...deps, store: 'zookeeper', notify: () => {} })
+  const mirror = new Mirror(source, { ...deps, dcsName: 'zookeeper', notify: () => {} })
   t.after(async () => {
-    await session.close(false)
+    await session.close({ endsSession: false })
     await mirror.close()
     server.close()
   })

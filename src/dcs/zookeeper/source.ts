@@ -78,7 +78,7 @@ export class NodeSource implements Source {
   }
 
   /** Returns `true`, or the reason why the server has not set the watch. */
-  async #addPersistentWatch(connection: Connection, signal: AbortSignal): Promise<boolean | string> {
+  async #addPersistentWatch(connection: Connection, signal: AbortSignal): Promise<true | string> {
     const { session, base } = this.#deps
     const body = recursiveWatch(base)
     const asked = await this.#withRetryTimeout(signal, (budget) =>
@@ -117,14 +117,16 @@ export class NodeSource implements Source {
         const known = keys.filter(isKnownKey)
         if (known.length === 0) return []
         const { zxid, found } = await reader.some(known)
-        if (pending.isThere) continue
+        if (pending.hasAny) continue
         const changes = known.map((key): Change & { readonly at: bigint } => {
           const node = found.get(key)
           // The revision is the ZooKeeper transaction ID (zxid) of the znode's last write. A deleted znode gets the zxid of this read.
           const at = node?.stat.writtenBy ?? zxid
-          return { key, revision: String(at), to: node ? storedValue(key, node) : null, at }
+          return { key, revision: String(at), newValue: node ? storedValue(key, node) : null, at }
         })
-        return changes.sort((a, b) => (a.at < b.at ? -1 : 1)).map(({ key, revision, to }) => ({ key, revision, to }))
+        return changes
+          .sort((a, b) => (a.at < b.at ? -1 : 1))
+          .map(({ key, revision, newValue }) => ({ key, revision, newValue }))
       }
     })
   }
@@ -146,8 +148,7 @@ class PendingPaths {
     for (const end of this.#ended) end.addEventListener('abort', () => this.#wake(), { once: true })
   }
 
-  /** Whether any reported path has not been read yet. */
-  get isThere(): boolean {
+  get hasAny(): boolean {
     return this.#paths.size > 0
   }
 
@@ -159,7 +160,7 @@ class PendingPaths {
 
   /** Waits for the next reported paths. Returns `null` once the connection or the watch has ended. */
   async next(): Promise<ReadonlySet<string> | null> {
-    while (!this.isThere) {
+    while (!this.hasAny) {
       if (this.#ended.some((signal) => signal.aborted)) return null
       await new Promise<void>((resolve) => {
         this.#wake = resolve

@@ -1,9 +1,9 @@
 import { type Version, version } from '../../cluster/keys/stored.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
+import { conditionHolds } from '../tree/conditions.ts'
 import type { Mirror } from '../tree/mirror.ts'
-import { conditionHolds } from '../tree/one-step.ts'
-import type { HeldKey, KeepOutcome, Write, WriteOutcome } from '../tree/tree.ts'
+import type { HeldKey, ProlongOutcome, Write, WriteOutcome } from '../tree/tree.ts'
 import { asKeys, type Node, NodeReader, type Nodes, storedValue, ZnodeReadError } from './nodes.ts'
 import { REVOCATION_GUARD_KEY, stepsFor } from './plan.ts'
 import type { Session } from './session.ts'
@@ -31,7 +31,7 @@ const ATTEMPTS_MAX = 8
 /** The largest request in bytes. By default a server closes the connection on which a longer one arrives. */
 const REQUEST_MAX_BYTES = 1_048_000
 /** After these errors the next attempt may succeed, on a new connection if the server has closed the current one. */
-const SESSION_FAULTS: readonly number[] = [ZK_ERROR.sessionExpired, ZK_ERROR.sessionMoved]
+const SESSION_ERRORS: readonly number[] = [ZK_ERROR.sessionExpired, ZK_ERROR.sessionMoved]
 const FORBIDDEN: readonly number[] = [
   ZK_ERROR.noAuth,
   ZK_ERROR.invalidAcl,
@@ -42,7 +42,7 @@ const FORBIDDEN: readonly number[] = [
 /**
  * Makes conditional writes to ZooKeeper, whose transactions can check only the versions of znodes, not their content. So it reads the znodes of the
  * conditions, and then writes in one transaction that fails if they have changed. In that case it starts again.
- * After an attempt without an answer the write is `doubtful`: it may have been applied. From then on it is reported as applied if the znode shows it,
+ * After an attempt without an answer the write may have been applied. From then on it is reported as applied if the znode shows it,
  * and never as refused.
  */
 export class ZnodeWriter {
@@ -54,7 +54,6 @@ export class ZnodeWriter {
 
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const { session } = this.#deps
-    // This becomes true once an attempt has got no answer, and so may have been applied.
     let doubtful = false
     let reason = 'others keep changing it'
     for (let round = 1; round <= ATTEMPTS_MAX; round += 1) {
@@ -77,7 +76,7 @@ export class ZnodeWriter {
    * Confirms that this session still holds the key, and returns its lease. A quorum confirms that the znode exists, and the owner is then read on the
    * same connection, so that the read is no older than the confirmation. The confirmation changes nothing, so it wakes no watcher.
    */
-  async confirmOwnership({ key, text }: Pick<HeldKey, 'key' | 'text'>, budget: Budget): Promise<KeepOutcome> {
+  async confirmOwnership({ key, text }: Pick<HeldKey, 'key' | 'text'>, budget: Budget): Promise<ProlongOutcome> {
     const { session } = this.#deps
     for (;;) {
       const connection = await session.connected(budget, 'persist')
@@ -97,7 +96,7 @@ export class ZnodeWriter {
         if (node?.text !== text || node.stat.owner !== session.id) return { kind: 'not-held' }
         return { kind: 'kept', lease: session.lease(confirmed.sentAt) }
       }
-      if (confirmed.kind === 'fault') connection.close(`ZooKeeper answered ${zkErrorText(confirmed.code)}`)
+      if (confirmed.kind === 'error') connection.close(`ZooKeeper answered ${zkErrorText(confirmed.code)}`)
       if (budget.signal.aborted || connection.ended === null) {
         const reason = confirmed.kind === 'lost' ? confirmed.reason : read instanceof ZnodeReadError ? read.message : ''
         return { kind: 'unknown', reason }
@@ -130,10 +129,7 @@ export class ZnodeWriter {
     }
   }
 
-  /**
-   * Reads the znodes that the write depends on, checks its conditions, and sends the transaction. `to` is the new value, or `null` for a deletion,
-   * and `to.onSession` makes the znode ephemeral. `when` lists alternatives, of which one must hold with all its conditions.
-   */
+  /** Reads the znodes that the write depends on, checks its conditions, and sends the transaction. */
   async #attempt(
     write: Write,
     connection: Connection,
@@ -141,38 +137,37 @@ export class ZnodeWriter {
     budget: Budget,
   ): Promise<WriteOutcome | Retry> {
     const { session, acl } = this.#deps
-    const { key, to, when } = write
+    const { key, newValue, onlyIf } = write
     const keys = [
       ...(write.strictVersion ? [REVOCATION_GUARD_KEY] : []),
       key,
-      ...when.flat().map((condition) => condition.key),
+      ...onlyIf.flat().map((condition) => condition.key),
     ]
     const nodes = await this.#read(connection, keys, budget)
     if (nodes instanceof ZnodeReadError) {
-      if (nodes.code === null || SESSION_FAULTS.includes(nodes.code)) return again(nodes.message, false)
+      if (nodes.code === null || SESSION_ERRORS.includes(nodes.code)) return again(nodes.message, false)
       return { kind: doubtful ? 'unknown' : 'forbidden', reason: nodes.message }
     }
     const node = nodes.found.get(key)
     const present = node ? storedValue(key, node) : null
     // The znode already has the wanted text and, if it is to be ephemeral, belongs to this session.
-    const isOurs = to !== null && present?.text === to.text && (!to.onSession || node?.stat.owner === session.id)
-    if (doubtful && (to ? isOurs : present === null)) {
-      const lease = to?.onSession ? await this.#leaseOf(key, to.text, budget) : null
+    const isOurs =
+      newValue !== null && present?.text === newValue.text && (!newValue.onSession || node?.stat.owner === session.id)
+    if (doubtful && (newValue ? isOurs : present === null)) {
+      const lease = newValue?.onSession ? await this.#leaseOf(key, newValue.text, budget) : null
       return { kind: 'applied', version: present?.version ?? null, lease }
     }
     const known = asKeys(nodes)
-    const conditions = when.find((alternative) => alternative.every((condition) => conditionHolds(condition, known)))
+    const conditions = onlyIf.find((alternative) => alternative.every((condition) => conditionHolds(condition, known)))
     if (!conditions) {
       if (doubtful) return { kind: 'unknown', reason: 'an attempt without an answer may still be carried out' }
-      const lease = isOurs && to.onSession ? await this.#leaseOf(key, to.text, budget) : null
+      const lease = isOurs && newValue.onSession ? await this.#leaseOf(key, newValue.text, budget) : null
       return { kind: 'not-applied', present, lease }
     }
-    // `strictVersion` marks the writes of fast failover, in which a late deletion must never hit the next leader's znode. A new znode starts at
-    // version 0 again, so these writes also check the persistent znode `REVOCATION_GUARD_KEY` (see `plan.ts`). Such a write leaves its znode at a
-    // version above 0, so a znode at version 0 has been created anew, and is not deleted.
+    // See `REVOCATION_GUARD_KEY`. A write with `strictVersion` leaves its znode at a version above 0, so one at version 0 has been created anew.
     if (write.strictVersion && !nodes.found.has(REVOCATION_GUARD_KEY))
       return { kind: 'unknown', reason: `the key ${REVOCATION_GUARD_KEY} is missing` }
-    if (write.strictVersion && to === null && node?.stat.version === 0)
+    if (write.strictVersion && newValue === null && node?.stat.version === 0)
       return { kind: 'unknown', reason: `${key} was recreated and cannot be distinguished from a later one` }
     const path = (name: string): string => this.#path(name)
     const steps = stepsFor(write, conditions, nodes.found, { path, session: session.id, acl })
@@ -181,16 +176,16 @@ export class ZnodeWriter {
   }
 
   /** Whether this is an unconditional write of this member's own key. No other member writes that key, so it need not be read first. */
-  #isOwnKeyOverwrite({ key, to, when }: Write): boolean {
+  #isOwnKeyOverwrite({ key, newValue, onlyIf }: Write): boolean {
     const { mirror, session } = this.#deps
     // The mirror must show that this session owns the znode, and that its text really changes.
-    const known = mirror?.ready && to?.onSession ? mirror.cache.get(key) : null
-    const isConditional = when.some((conditions) => conditions.length > 0)
-    return !isConditional && known !== null && known.text !== to?.text && known.session === String(session.id)
+    const known = mirror?.ready && newValue?.onSession ? mirror.cache.get(key) : null
+    const isConditional = onlyIf.some((conditions) => conditions.length > 0)
+    return !isConditional && known !== null && known.text !== newValue?.text && known.session === String(session.id)
   }
 
-  #overwriteStep({ key, to }: Write): Step {
-    return { kind: 'set', path: this.#path(key), text: to?.text ?? '', version: ANY_VERSION }
+  #overwriteStep({ key, newValue }: Write): Step {
+    return { kind: 'set', path: this.#path(key), text: newValue?.text ?? '', version: ANY_VERSION }
   }
 
   /** Sends the steps as one transaction, and turns the answer into the outcome of the write or a `Retry`. */
@@ -200,14 +195,14 @@ export class ZnodeWriter {
     { node, connection, doubtful, budget }: Sending,
   ): Promise<WriteOutcome | Retry> {
     const { session } = this.#deps
-    const { key, to } = write
+    const { key, newValue } = write
     const body = multi(steps)
     if (body.length > REQUEST_MAX_BYTES) {
       return { kind: 'forbidden', reason: `${key} has ${body.length} bytes, more than ZooKeeper takes (1 MiB)` }
     }
     const asked = await session.ask(connection, REQUEST.multi, body, readMulti, budget)
     if (asked.kind === 'lost') return again(asked.reason, asked.sent)
-    if (asked.kind === 'fault') return this.#handleRefusal(asked.code, steps[0], connection, doubtful, budget)
+    if (asked.kind === 'error') return this.#handleRefusal(asked.code, steps[0], connection, doubtful, budget)
     const { value: outcome, zxid, sentAt } = asked
     if (outcome.kind === 'refused') {
       return this.#handleRefusal(outcome.fault, steps[outcome.step], connection, doubtful, budget)
@@ -216,8 +211,8 @@ export class ZnodeWriter {
     const isUnchanged = steps.at(-1)?.kind === 'check'
     const written = isUnchanged && node ? String(node.stat.writtenBy) : String(zxid)
     this.#updateCache(write, node, version(written))
-    const lease = to?.onSession ? session.lease(sentAt) : null
-    return { kind: 'applied', version: to ? version(written) : null, lease }
+    const lease = newValue?.onSession ? session.lease(sentAt) : null
+    return { kind: 'applied', version: newValue ? version(written) : null, lease }
   }
 
   async #handleRefusal(
@@ -228,7 +223,7 @@ export class ZnodeWriter {
     budget: Budget,
   ): Promise<WriteOutcome | Retry> {
     const reason = `ZooKeeper answered ${zkErrorText(fault)}`
-    if (SESSION_FAULTS.includes(fault)) {
+    if (SESSION_ERRORS.includes(fault)) {
       connection.close(reason)
       return again(reason, false)
     }
@@ -279,14 +274,14 @@ export class ZnodeWriter {
     }
   }
 
-  #updateCache({ key, to }: Write, node: Node | undefined, written: Version): void {
+  #updateCache({ key, newValue }: Write, node: Node | undefined, written: Version): void {
     const { mirror, session } = this.#deps
-    if (to === null && !node) return
-    const owner = to?.onSession && session.id !== null ? String(session.id) : null
+    if (newValue === null && !node) return
+    const owner = newValue?.onSession && session.id !== null ? String(session.id) : null
     mirror?.applyOwnWrite({
       key,
       revision: written,
-      to: to ? { text: to.text, version: written, session: owner } : null,
+      newValue: newValue ? { text: newValue.text, version: written, session: owner } : null,
     })
   }
 
@@ -303,7 +298,7 @@ interface Sending {
   readonly budget: Budget
 }
 
-/** The write has to be built again. `doubtful`: this attempt may have been carried out, or may still be. */
+/** The write has to be built again. */
 interface Retry {
   readonly kind: 'again'
   readonly doubtful: boolean

@@ -1,15 +1,15 @@
 import type { StoredValue, Version } from '../../../src/cluster/keys/stored.ts'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { later } from '../../../src/cluster/time.ts'
-import { conditionHolds } from '../../../src/dcs/tree/one-step.ts'
+import { conditionHolds } from '../../../src/dcs/tree/conditions.ts'
 import type { StartOutcome } from '../../../src/dcs/tree/store.ts'
 import type {
   Atomic,
   Condition,
   ExtraWrite,
   HeldKey,
-  KeepOutcome,
   Keys,
+  ProlongOutcome,
   Tree,
   Write,
   WriteOutcome,
@@ -58,7 +58,7 @@ class SimTree implements Tree {
   #listener: (event: StoreEvent) => void = () => {}
   #ttlMs = 30_000
   #ownRevision = 0
-  #copy: Keys | null = null
+  #cachedKeys: Keys | null = null
   #hasWrittenLock = false
   /** Tracks the lock's expiry on this member's own clock. It is `null` unless the DCS never expires a lock by itself, as on Kubernetes. */
   readonly #observer: LockObserver | null
@@ -80,8 +80,8 @@ class SimTree implements Tree {
     return this.#client.store.style.atomic ?? 'tree'
   }
 
-  get copy(): Keys | null {
-    return this.#copy && withoutLock(this.#copy, this.#observer?.overVersion ?? null)
+  get cachedKeys(): Keys | null {
+    return this.#cachedKeys && withoutLock(this.#cachedKeys, this.#observer?.overVersion ?? null)
   }
 
   get session(): string {
@@ -107,7 +107,7 @@ class SimTree implements Tree {
       kind: 'read' as const,
       keys: store.read(store.lagOf(address), least),
     }))
-    this.#copy = read.kind === 'read' ? read.keys : null
+    this.#cachedKeys = read.kind === 'read' ? read.keys : null
     if (read.kind !== 'read') return { kind: 'unknown', reason: read.reason }
     const leader = read.keys.get(KEYS.leader)
     this.#observer?.hear(leader)
@@ -116,7 +116,7 @@ class SimTree implements Tree {
     const isDoubtful = this.#observer && leader && this.#observer.isOver(leader) !== false
     if (!isDoubtful) return { kind: 'done', value: read.keys }
     const latest = await this.readAll(budget)
-    this.#copy = latest.kind === 'done' ? latest.value : null
+    this.#cachedKeys = latest.kind === 'done' ? latest.value : null
     return latest
   }
 
@@ -129,8 +129,8 @@ class SimTree implements Tree {
   }
 
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
-    const { key, to, when, effort } = write
-    const isOwn = when.flat().some((one) => one.kind === 'text' && one.key === key && one.text === to?.text)
+    const { key, newValue, onlyIf, effort } = write
+    const isOwn = onlyIf.flat().some((one) => one.kind === 'text' && one.key === key && one.text === newValue?.text)
     const pauseMs = isOwn ? HELD_BACK_PAUSE_MS.own : HELD_BACK_PAUSE_MS.foreign
     const clock = new ProcessClock(this.#client.clock, this.#client.process)
     for (;;) {
@@ -142,9 +142,9 @@ class SimTree implements Tree {
     }
   }
 
-  #attempt({ key, to, when, strictVersion }: Write, budget: Budget): Promise<WriteOutcome | 'held back'> {
+  #attempt({ key, newValue, onlyIf, strictVersion }: Write, budget: Budget): Promise<WriteOutcome | 'held back'> {
     const { clock, incarnation } = this.#client
-    const isLock = key === KEYS.leader && to !== null
+    const isLock = key === KEYS.leader && newValue !== null
     // The lease is counted from before the request is sent.
     const lease: Lease = { sentAt: clock.now(), lastsMs: this.#grantedMs }
     const over = this.#observer?.overVersion ?? null
@@ -152,29 +152,29 @@ class SimTree implements Tree {
       const keys = withoutLock(tree.keys, over)
       const isMet = (one: Condition): boolean =>
         this.#looksPast(one, key) || conditionHolds(one, keys) || (strictVersion === true && isOnlyRenewed(one, keys))
-      if (!when.some((conditions) => conditions.every(isMet))) {
+      if (!onlyIf.some((conditions) => conditions.every(isMet))) {
         return { kind: 'not-applied', present: keys.get(key) ?? null, lease }
       }
-      if (to) {
-        const session = to.onSession && this.#hasSession(key) ? this.#sessionFor(key) : null
+      if (newValue) {
+        const session = newValue.onSession && this.#hasSession(key) ? this.#sessionFor(key) : null
         if (session !== null && tree.isHeldBack(key)) return 'held back'
         if (session !== null) tree.refresh(session, this.#grantedMs, this.#delayMs)
-        tree.put(key, to.text, session, incarnation)
+        tree.put(key, newValue.text, session, incarnation)
         this.#hasWrittenLock ||= isLock
       } else tree.delete(key, incarnation)
       this.#ownRevision = tree.revision
       const stored = tree.keys.get(key) ?? null
       this.#note(key, stored)
-      return { kind: 'applied', version: stored?.version ?? null, lease: to?.onSession ? lease : null }
+      return { kind: 'applied', version: stored?.version ?? null, lease: newValue?.onSession ? lease : null }
     })
   }
 
-  async prolong({ key, text }: HeldKey, budget: Budget, beside?: ExtraWrite): Promise<KeepOutcome> {
+  async prolong({ key, text }: HeldKey, budget: Budget, extraWrite?: ExtraWrite): Promise<ProlongOutcome> {
     const { clock, incarnation } = this.#client
     const lease: Lease = { sentAt: clock.now(), lastsMs: this.#grantedMs }
     const over = this.#observer?.overVersion ?? null
     const session = this.#hasSession(key) ? this.#sessionFor(key) : null
-    return this.#ask<KeepOutcome>(budget, key === KEYS.leader ? 'renewal' : 'other', (tree) => {
+    return this.#ask<ProlongOutcome>(budget, key === KEYS.leader ? 'renewal' : 'other', (tree) => {
       const there = tree.keys.get(key)
       if (there?.text !== text || there.session !== session || there.version === over) return { kind: 'not-held' }
       if (session !== null) tree.refresh(session, this.#grantedMs, this.#delayMs)
@@ -187,9 +187,9 @@ class SimTree implements Tree {
         this.#hasWrittenLock = true
         this.#note(key, renewed)
       }
-      if (beside) {
-        tree.put(beside.key, beside.text, null, incarnation)
-        this.#note(beside.key, tree.keys.get(beside.key) ?? null)
+      if (extraWrite) {
+        tree.put(extraWrite.key, extraWrite.text, null, incarnation)
+        this.#note(extraWrite.key, tree.keys.get(extraWrite.key) ?? null)
       }
       return { kind: 'kept', lease }
     })
@@ -199,7 +199,7 @@ class SimTree implements Tree {
     return this.#ask<WriteOutcome>(budget, 'other', (tree) => {
       tree.wipe()
       this.#ownRevision = tree.revision
-      this.#copy = null
+      this.#cachedKeys = null
       return { kind: 'applied', version: null, lease: null }
     })
   }
@@ -246,11 +246,11 @@ class SimTree implements Tree {
 
   #note(key: string, stored: ReturnType<StoreTree['keys']['get']> | null): void {
     if (key === KEYS.leader) this.#observer?.see(stored ?? undefined)
-    if (!this.#copy) return
-    const copy = new Map(this.#copy)
-    if (stored) copy.set(key, stored)
-    else copy.delete(key)
-    this.#copy = copy
+    if (!this.#cachedKeys) return
+    const cachedKeys = new Map(this.#cachedKeys)
+    if (stored) cachedKeys.set(key, stored)
+    else cachedKeys.delete(key)
+    this.#cachedKeys = cachedKeys
   }
 
   /**

@@ -8,7 +8,7 @@ export class Frames {
   #pieces: Buffer[] = []
   #size = 0
 
-  /** @throws {Malformed} for a length that no record has */
+  /** @throws {MalformedAnswerError} for a length that no record has */
   push(piece: Buffer): readonly Buffer[] {
     const records: Buffer[] = []
     this.#pieces.push(piece)

@@ -17,7 +17,6 @@ export const REQUEST = {
   check: 13,
   multi: 14,
   auth: 100,
-  sasl: 102,
   addWatch: 106,
   closeSession: -11,
 } as const
@@ -47,8 +46,7 @@ export function zkErrorText(code: number): string {
 
 /** What the server knows about a node. */
 export interface Stat {
-  /** `createdBy` is the zxid that created the znode, and `writtenBy` the zxid that last wrote it. */
-  readonly createdBy: bigint
+  /** The zxid of the last write, which serves as the key's version. */
   readonly writtenBy: bigint
   /** This starts at 0 again when a znode is deleted and created, which `writtenBy` does not. */
   readonly version: number
@@ -57,7 +55,7 @@ export interface Stat {
 }
 
 export function readStat(reader: JuteReader): Stat {
-  const createdBy = reader.long()
+  reader.long()
   const writtenBy = reader.long()
   reader.long()
   reader.long()
@@ -68,7 +66,7 @@ export function readStat(reader: JuteReader): Stat {
   reader.int()
   reader.int()
   reader.long()
-  return { createdBy, writtenBy, version, owner }
+  return { writtenBy, version, owner }
 }
 
 export interface AclEntry {

@@ -1,12 +1,11 @@
-import { PARTS, type Part } from './objects.ts'
+import { OBJECT_IDS, type ObjectId } from './objects.ts'
 import type { KubernetesOptions, Labels } from './options.ts'
 
 /**
- * With Kubernetes as the DCS, a cluster's keys are annotations of a few ConfigMaps or Endpoints, called parts. This class gives the names, API paths
+ * With Kubernetes as the DCS, a cluster's keys are annotations of a few ConfigMaps or Endpoints. This class gives the names, API paths
  * and labels of those objects (spec dcs.md 3.7). It is pure.
  */
 export class ClusterObjectNames {
-  readonly parts = PARTS
   /** The labels of every object that the agent writes. */
   readonly labels: Labels
   readonly #options: KubernetesOptions
@@ -43,13 +42,13 @@ export class ClusterObjectNames {
     return `${this.#namespace}/pods`
   }
 
-  nameOf(part: Part): string {
+  nameOf(objectId: ObjectId): string {
     // The leader's Endpoints are those of the Service by which clients find the primary, so one write moves both the lock and the address.
-    return part === 'leader' && this.#options.useEndpoints ? this.#base : `${this.#base}-${part}`
+    return objectId === 'leader' && this.#options.useEndpoints ? this.#base : `${this.#base}-${objectId}`
   }
 
-  partNamed(name: string): Part | null {
-    return PARTS.find((part) => this.nameOf(part) === name) ?? null
+  idOf(name: string): ObjectId | null {
+    return OBJECT_IDS.find((objectId) => this.nameOf(objectId) === name) ?? null
   }
 
   get #namespace(): string {
