@@ -17,7 +17,7 @@ export async function earlierGuards(server: Pick<LeaseRecord, 'pid' | 'startTick
   const found: number[] = []
   for (const entry of await readdir('/proc')) {
     if (!/^\d+$/.test(entry) || !(await isGuard(entry))) continue
-    const record = await watchedBy(entry)
+    const record = await leaseWatchedBy(entry)
     if (record?.pid === server.pid && record.startTicks === server.startTicks) found.push(Number(entry))
   }
   return found
@@ -34,7 +34,7 @@ async function isGuard(pid: string): Promise<boolean> {
 }
 
 /** Reads the lease through the guard's own file descriptor, because the file's name may be gone. */
-async function watchedBy(pid: string): Promise<LeaseRecord | null> {
+async function leaseWatchedBy(pid: string): Promise<LeaseRecord | null> {
   const folder = `/proc/${pid}/fd`
   for (const descriptor of await readdir(folder).catch(() => [])) {
     const path = join(folder, descriptor)

@@ -9,11 +9,14 @@ const ROUNDING_MS = 2
 const monotonicMs = (): number => Number(process.hrtime.bigint()) / 1e6
 
 /** The least and the most that the wall clock can be ahead of the monotonic one. */
-type WallOffset = readonly [number, number]
+interface WallOffset {
+  readonly least: number
+  readonly most: number
+}
 
-function wallOffset(): WallOffset {
+function readWallOffset(): WallOffset {
   const [before, wall, after] = [monotonicMs(), Date.now(), monotonicMs()]
-  return [wall - after - ROUNDING_MS, wall - before + ROUNDING_MS]
+  return { least: wall - after - ROUNDING_MS, most: wall - before + ROUNDING_MS }
 }
 
 /**
@@ -26,8 +29,8 @@ function wallOffset(): WallOffset {
  */
 export class GuardClock {
   readonly #program: string
-  /** The last measurement. `distanceMs` is CLOCK_BOOTTIME minus CLOCK_MONOTONIC, and `lead` is the offset of the wall clock at that time. */
-  #known: { readonly distanceMs: number; readonly lead: WallOffset } | null = null
+  /** `bootAheadMs` is CLOCK_BOOTTIME minus CLOCK_MONOTONIC. */
+  #measured: { readonly bootAheadMs: number; readonly wallOffset: WallOffset } | null = null
   #failure: string | null = null
   #askedAt = -Infinity
 
@@ -38,20 +41,20 @@ export class GuardClock {
   /** Milliseconds since boot, sleep included. */
   now(): number {
     this.#refresh()
-    return monotonicMs() + (this.#known?.distanceMs ?? 0)
+    return monotonicMs() + (this.#measured?.bootAheadMs ?? 0)
   }
 
   /** Why the guard program has never reported its clock, in which case no deadline may be written; `null` once it has. */
   problem(): string | null {
     this.#refresh()
-    return this.#known ? null : this.#failure
+    return this.#measured ? null : this.#failure
   }
 
   #refresh(): void {
-    const lead = wallOffset()
-    const known = this.#known
+    const wallOffset = readWallOffset()
+    const earlier = this.#measured?.wallOffset
     // The old and the new range of the wall clock's offset overlap, so the host has not slept.
-    if (known && lead[0] <= known.lead[1] && lead[1] >= known.lead[0]) return
+    if (earlier && wallOffset.least <= earlier.most && wallOffset.most >= earlier.least) return
     const before = monotonicMs()
     if (before - this.#askedAt < PAUSE_MS) return
     const { error, signal, status, stdout } = spawnSync(this.#program, ['--clock'], {
@@ -72,6 +75,6 @@ export class GuardClock {
     // The program prints both of its clocks. A preloaded library may give this process another monotonic clock than the program's, which shows as a
     // reading outside the time of the call. Then this process's own time at the end of the call is used, which can only make deadlines earlier.
     const readAt = monotonic >= before && monotonic <= after ? monotonic : after
-    this.#known = { distanceMs: boot - readAt, lead }
+    this.#measured = { bootAheadMs: boot - readAt, wallOffset }
   }
 }

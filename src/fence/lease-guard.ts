@@ -46,6 +46,8 @@ function isSame(one: Server, other: Server | null): boolean {
 
 /** How long a new guard may take to report that it is watching the server. */
 const READY_MS = 2000
+/** PostgreSQL is down. */
+const NOTHING_TO_GUARD = Symbol('nothing to guard')
 
 /**
  * A small separate process that kills PostgreSQL when the lease expires, whatever has become of the agent (fence/guard.c). It outlives the
@@ -118,7 +120,7 @@ export class LeaseGuard implements Fence {
     if (this.#child) return true
     this.#isDisabled = false
     const problem = await this.#launchGuard(leaseEnd).catch((error: unknown) => errorText(error))
-    if (problem === 'nothing to guard') return true
+    if (problem === NOTHING_TO_GUARD) return true
     this.#reportProblem(problem)
     if (problem === null)
       this.#deps.log.info(
@@ -136,8 +138,8 @@ export class LeaseGuard implements Fence {
     problems.report('no_lease_guard', problem === null ? null : { error: problem }, (text) => log.error(text))
   }
 
-  /** @returns why no guard runs, which is `nothing to guard` if PostgreSQL is down; `null`: one does */
-  async #launchGuard(leaseEnd: Instant): Promise<string | null> {
+  /** @returns why no guard runs; `null`: one does */
+  async #launchGuard(leaseEnd: Instant): Promise<string | null | typeof NOTHING_TO_GUARD> {
     const cannotRun = this.#guardClock.problem()
     if (cannotRun !== null) return cannotRun
     // The file is opened anew, because it may have been removed since it was last opened.
@@ -145,7 +147,7 @@ export class LeaseGuard implements Fence {
     const before = await this.#file.read()
     this.#generation = (before?.generation ?? 0) + 1
     this.#sequence = before?.sequence ?? 0
-    if (!(await this.#writeDeadline(leaseEnd))) return 'nothing to guard'
+    if (!(await this.#writeDeadline(leaseEnd))) return NOTHING_TO_GUARD
     if (!(await this.#spawnGuard(this.#file.path ?? ''))) return `${this.#options.program} did not start`
     this.#endEarlierGuardsLater()
     return null

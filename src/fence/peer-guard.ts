@@ -27,16 +27,13 @@ interface Binding {
   readonly file: FileHandle
   /** The offset from the agent's clock to the guard's. It is never measured again, so that the lease stays expired after a sleep of the host. */
   readonly offsetMs: number
-  /**
-   * What the file tells the guard: the postmaster, the deadline, and how long after that deadline a suspended server is killed. Two values of
-   * `deadlineMs` are orders instead of times: 0 to resume the server, and 1 to kill it.
-   */
+  /** What the file tells the guard. Its `deadlineMs` is a time, or `RESUME_NOW` or `KILL_NOW`. */
   record: PeerRecord
   /**
    * The bytes of `record` as last written, which `extend` updates in place. It is `null` if an earlier agent wrote the record, or if it orders the
    * guard to resume or kill the server. The lease is never extended then.
    */
-  printed: DataView | null
+  extendableRecord: DataView | null
   /** The guard process that watches the deadline. */
   watcher: ChildProcess | null
   /** For each voter, the last process that this agent has started to renew the lease by queries to that voter's PostgreSQL (echoes.ts). */
@@ -44,6 +41,10 @@ interface Binding {
   /** The guard process that carries out the last order to resume or kill the server. It repeats a kill until it succeeds. */
   executor?: ChildProcess
 }
+
+/** These two deadlines are orders to the guard. */
+const RESUME_NOW = 0
+const KILL_NOW = 1
 
 /** How long a guard process may take to report that it is ready, or to carry out an order. */
 const START_MS = 2000
@@ -56,8 +57,7 @@ const GOOD_EXITS: readonly (number | null)[] = [0, 3]
 
 /**
  * The same guard program also enforces the lease of the leader lock, as the *lease guard*. The peer lease has its own process, and a new file each
- * time that fast failover is armed. So a running lease guard of an earlier release is not affected, and the peer lease stays enforced when a pause
- * disarms the lease guard.
+ * time that fast failover is armed. So the peer lease stays enforced when a pause disarms the lease guard.
  */
 export class PeerLeaseGuard implements PeerGuard {
   readonly #options: Options
@@ -77,9 +77,9 @@ export class PeerLeaseGuard implements PeerGuard {
     const file = path === null ? null : await openOwn(path, 'update').catch(() => null)
     if (path === null || !file) return null
     const record = parsePeerRecord(await readAt(file, 0, RECORD_BYTES))
-    if (record && record.deadlineMs !== 0 && this.#isRunningPostmaster(record)) {
-      // An inherited lease is never extended (`printed: null`), so it needs no offset between the clocks.
-      this.#binding = { path, file, offsetMs: 0, record, printed: null, watcher: null, echoes: [] }
+    if (record && record.deadlineMs !== RESUME_NOW && this.#isRunningPostmaster(record)) {
+      // An inherited lease is never extended, so it needs no offset between the clocks.
+      this.#binding = { path, file, offsetMs: 0, record, extendableRecord: null, watcher: null, echoes: [] }
       const terms = await readAt(file, TERMS_AREA.at, TERMS_AREA.maxBytes)
       return { terms: parseLeaseTerms(parseJson(terms.toString('utf8'))) }
     }
@@ -104,7 +104,7 @@ export class PeerLeaseGuard implements PeerGuard {
         file: await openOwn(path, 'create'),
         offsetMs,
         record,
-        printed: null,
+        extendableRecord: null,
         watcher: null,
         echoes: terms.voters.map(() => null),
       }
@@ -115,7 +115,7 @@ export class PeerLeaseGuard implements PeerGuard {
       return null
     } catch (error) {
       // The deadline is cleared, so that a guard that starts late finds nothing to do.
-      await this.#orderAndUnbind({ deadlineMs: 0 }, false).catch(() => this.#discard())
+      await this.#orderAndUnbind({ deadlineMs: RESUME_NOW }, false).catch(() => this.#discard())
       return errorText(error)
     }
   }
@@ -129,7 +129,7 @@ export class PeerLeaseGuard implements PeerGuard {
     const client = await logIn()
     if (typeof client === 'string') return client
     try {
-      if (binding !== this.#binding || !binding?.printed) throw new Error('the peer lease has ended')
+      if (binding !== this.#binding || !binding?.extendableRecord) throw new Error('the peer lease has ended')
       const { file, offsetMs, echoes } = binding
       const needed = leaseQuorums(echoes.length).acknowledgements
       const echo = startEcho(this.#options.program, { fd: file.fd, offsetMs, needed }, client, terms)
@@ -153,12 +153,12 @@ export class PeerLeaseGuard implements PeerGuard {
   /** Moves the deadline to `until`, but never back. */
   extend(until: Instant): void {
     const binding = this.#binding
-    if (!binding?.printed) return
+    if (!binding?.extendableRecord) return
     const deadlineMs = until + binding.offsetMs
     if (deadlineMs <= binding.record.deadlineMs) return
     try {
-      moveDeadline(binding.printed, deadlineMs)
-      writeSync(binding.file.fd, binding.printed, 0, RECORD_BYTES, 0)
+      moveDeadline(binding.extendableRecord, deadlineMs)
+      writeSync(binding.file.fd, binding.extendableRecord, 0, RECORD_BYTES, 0)
       binding.record = { ...binding.record, deadlineMs }
     } catch (error) {
       this.#deps.log.error(`The peer lease cannot be written to ${binding.path}: ${String(error)}`)
@@ -185,25 +185,24 @@ export class PeerLeaseGuard implements PeerGuard {
 
   /** Ends the guarding, and resumes the server if the lease has expired. */
   unbind(): Promise<void> {
-    // The deadline 0 orders the guard to resume the server, and 1 to kill it.
-    return this.#orderAndUnbind({ deadlineMs: 0 }, this.hasExpired())
+    return this.#orderAndUnbind({ deadlineMs: RESUME_NOW }, this.hasExpired())
   }
 
   kill(): Promise<void> {
-    return this.#orderAndUnbind({ deadlineMs: 1, killAfterMs: 0 }, true)
+    return this.#orderAndUnbind({ deadlineMs: KILL_NOW, killAfterMs: 0 }, true)
   }
 
   /**
    * Writes an order to resume or kill the server, and then stops guarding it.
-   * @param mustAct a new guard process carries out the order now, because the one that was watching may have died
+   * @param spawnsExecutor a new guard process carries out the order now, because the one that was watching may have died
    */
-  async #orderAndUnbind(order: Partial<PeerRecord>, mustAct: boolean): Promise<void> {
+  async #orderAndUnbind(order: Partial<PeerRecord>, spawnsExecutor: boolean): Promise<void> {
     const binding = this.#binding
     if (!binding) return
     writeRecord(binding, order)
     // If the order fails, a late acknowledgement of a heartbeat must not extend the lease, which would resume a server that is to be killed.
-    binding.printed = null
-    if (mustAct) await this.#spawnGuard(binding, 'exit')
+    binding.extendableRecord = null
+    if (spawnsExecutor) await this.#spawnGuard(binding, 'exit')
     await this.#discard()
   }
 
@@ -257,9 +256,9 @@ export class PeerLeaseGuard implements PeerGuard {
   }
 }
 
-/** The deadline that the guard acts on. Echoes may have extended the one in the record, unless that is an order (0 or 1). */
+/** The deadline that the guard acts on. Echoes may have extended the one in the record, unless that is an order. */
 function deadlineOf({ record: { deadlineMs }, file }: Binding): number {
-  return deadlineMs <= 1 ? deadlineMs : Math.max(deadlineMs, echoedUntil(file.fd))
+  return deadlineMs <= KILL_NOW ? deadlineMs : Math.max(deadlineMs, echoedUntil(file.fd))
 }
 
 function processExists(pid: number): boolean {
@@ -276,7 +275,7 @@ function writeRecord(binding: Binding, changes: Partial<PeerRecord>): void {
   const bytes = printPeerRecord(record)
   writeSync(binding.file.fd, bytes, 0, RECORD_BYTES, 0)
   binding.record = record
-  binding.printed = new DataView(bytes.buffer, bytes.byteOffset, RECORD_BYTES)
+  binding.extendableRecord = new DataView(bytes.buffer, bytes.byteOffset, RECORD_BYTES)
 }
 
 /** The JSON is padded with spaces to the length of the previous one, so that one write replaces it and a killed agent leaves no mixture of both. */

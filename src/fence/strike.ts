@@ -24,9 +24,9 @@ export async function takeGuardKill(leaseFile: string): Promise<GuardKill | null
   const file = await openOwn(leaseFile, 'update').catch(() => null)
   if (!file) return null
   try {
-    const strike = parseStrike(await readAt(file, RECORD_BYTES, BYTES))
-    if (strike) await file.truncate(RECORD_BYTES)
-    return strike
+    const kill = parseGuardKill(await readAt(file, RECORD_BYTES, BYTES))
+    if (kill) await file.truncate(RECORD_BYTES)
+    return kill
   } catch {
     return null
   } finally {
@@ -52,7 +52,7 @@ async function isIdle(leaseFile: string): Promise<boolean> {
   }
 }
 
-function parseStrike(buffer: Buffer): GuardKill | null {
+function parseGuardKill(buffer: Buffer): GuardKill | null {
   if (buffer.length < BYTES || buffer.readUInt32LE(0) !== MAGIC) return null
   if (buffer.readBigUInt64LE(BYTES - 8) !== checksumOf(buffer, BYTES)) return null
   return { atMs: Number(buffer.readBigUInt64LE(8)), pid: buffer.readUInt32LE(16) }

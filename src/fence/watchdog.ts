@@ -47,9 +47,8 @@ interface ArmedDevice {
   readonly device: WatchdogDevice
   readonly path: string
   readonly driver: WatchdogConfig['driver']
-  /** The timeout that was requested, in seconds. */
-  wanted: number
-  /** `#fireBy` has set a timeout below `wanted`, because the lease ends sooner. */
+  wantedSeconds: number
+  /** `#fireBy` has set a timeout below `wantedSeconds`, because the lease ends sooner. */
   isShortened?: boolean
 }
 
@@ -64,9 +63,8 @@ export class Watchdog implements Fence {
   #lastCall: Promise<unknown> = Promise.resolve()
   /** How much of `ttl` the DCS has granted for the lease, which may be less than was configured. */
   #grantedTtlMs = Infinity
-  /** When the device was last fed, and the timeout that it has confirmed, in seconds. */
   #fedAt: Instant = LONG_AGO
-  #timeout = 0
+  #confirmedSeconds = 0
   /** Why the device could not be used, so that the log says it only once. */
   #loggedFailure: string | null = null
   /** A killed earlier agent may have left the device counting down. This is true until this agent has opened or checked the device. */
@@ -86,7 +84,7 @@ export class Watchdog implements Fence {
   }
 
   get firesAt(): Instant | null {
-    return this.#armed ? later(this.#fedAt, this.#timeout * 1000) : null
+    return this.#armed ? later(this.#fedAt, this.#confirmedSeconds * 1000) : null
   }
 
   get isRequired(): boolean {
@@ -158,7 +156,7 @@ export class Watchdog implements Fence {
     const openDevice = this.#deps.driver(driver)
     if (mode === 'off' || !openDevice || !(await this.#deps.isLeftArmed?.(path))) return
     try {
-      this.#armed = { device: await openDevice(path), path, driver, wanted: 0 }
+      this.#armed = { device: await openDevice(path), path, driver, wantedSeconds: 0 }
       this.#deps.log.info(`Disarming the watchdog ${path}, which an earlier agent left armed`)
     } catch (error) {
       this.#deps.log.warning(`The watchdog ${path} is armed, and this agent cannot disarm it: ${errorText(error)}`)
@@ -186,7 +184,7 @@ export class Watchdog implements Fence {
       return errorText(error)
     }
     const reason = await this.#setTimeout(device, wanted.timeout, settings, 'activated')
-    this.#armed = { device, path: settings.device, driver: settings.driver, wanted: wanted.timeout }
+    this.#armed = { device, path: settings.device, driver: settings.driver, wantedSeconds: wanted.timeout }
     // If the timeout could not be set, the device is closed, because an open device counts down and would reset the host.
     if (reason !== null) await this.#close()
     return reason
@@ -202,7 +200,7 @@ export class Watchdog implements Fence {
     let actual: number
     try {
       actual = await device.setTimeout(wanted)
-      this.#timeout = actual
+      this.#confirmedSeconds = actual
     } catch (error) {
       return errorText(error)
     }
@@ -224,13 +222,13 @@ export class Watchdog implements Fence {
     const armed = this.#armed
     if (!armed || leaseEnd === undefined) return
     const left = Math.max(1, Math.floor(elapsedMs(this.#deps.now(), leaseEnd) / 1000))
-    if (left >= armed.wanted && !armed.isShortened) return
-    const timeout = Math.min(left, armed.wanted)
+    if (left >= armed.wantedSeconds && !armed.isShortened) return
+    const timeout = Math.min(left, armed.wantedSeconds)
     const failure = `Could not set the timeout of ${armed.device.description} to ${timeout} seconds to match the lease`
     try {
       const actual = await armed.device.setTimeout(timeout)
-      this.#timeout = actual
-      armed.isShortened = timeout < armed.wanted
+      this.#confirmedSeconds = actual
+      armed.isShortened = timeout < armed.wantedSeconds
       if (actual > timeout) this.#deps.log.warning(`${failure}: it is ${actual} seconds`)
     } catch (error) {
       this.#deps.log.warning(`${failure}: ${errorText(error)}`)
@@ -249,8 +247,8 @@ export class Watchdog implements Fence {
       return
     }
     const { timeout } = watchdogTiming(settings, this.#grantedTtlMs)
-    if (timeout === armed.wanted) return
-    armed.wanted = timeout
+    if (timeout === armed.wantedSeconds) return
+    armed.wantedSeconds = timeout
     const reason = await this.#setTimeout(armed.device, timeout, settings, 'updated')
     if (reason === null) return
     this.#logFailure(`Could not update watchdog ${settings.device}: ${reason}`, settings.mode)
