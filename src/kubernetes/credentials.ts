@@ -4,9 +4,10 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, dirname, resolve } from 'node:path'
+import * as v from 'valibot'
 import { errorText } from '../cluster/text/error-text.ts'
 import { joinHostPort } from '../cluster/text/host-port.ts'
-import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import { isTruthy, parseBool, textForm } from '../cluster/text/values.ts'
 import { homeDirectory } from '../config/system-user.ts'
 import { parseYaml } from '../config/yaml/yaml.ts'
@@ -51,37 +52,55 @@ export function readApiServer(
   }
 }
 
-/** The keys of a kubeconfig whose values are paths. A relative path counts from the folder of the file that has it. */
-const FILE_KEYS = ['certificate-authority', 'client-certificate', 'client-key', 'tokenFile']
+type Kubeconfig = s.Output<ReturnType<typeof kubeconfigSchema>>
+type User = NonNullable<Kubeconfig['users'][number]['user']>
 
-/** Merges the files of KUBECONFIG as kubectl does: missing ones are skipped, and the first entry with a name wins. */
-function readKubeconfigs(pathList: string): JsonObject {
+/** @param folder that of the file, from which its relative paths count */
+function kubeconfigSchema(folder: string) {
+  const given = s.parsed(s.text, (value) => (isTruthy(value) ? textForm(value) : null))
+  const text = s.orNull(given)
+  const path = s.orNull(
+    v.pipe(
+      given,
+      v.transform((relative) => resolve(folder, relative)),
+    ),
+  )
+  const cluster = s.object({
+    server: text,
+    'certificate-authority': path,
+    'certificate-authority-data': text,
+    'insecure-skip-tls-verify': s.or(s.json, null),
+  })
+  const user = s.object({
+    'client-certificate': path,
+    'client-certificate-data': text,
+    'client-key': path,
+    'client-key-data': text,
+    token: text,
+    tokenFile: path,
+    username: text,
+    password: s.or(s.json, null),
+    exec: text,
+    'auth-provider': text,
+  })
+  return s.object({
+    'current-context': text,
+    contexts: s.listOf(s.object({ name: s.text, context: s.orNull(s.object({ cluster: text, user: text })) })),
+    clusters: s.listOf(s.object({ name: s.text, cluster: s.orNull(cluster) })),
+    users: s.listOf(s.object({ name: s.text, user: s.orNull(user) })),
+  })
+}
+
+/** Reads the files of KUBECONFIG. As in kubectl, missing ones are skipped. */
+function readKubeconfigs(pathList: string): readonly Kubeconfig[] {
   const paths = pathList.split(delimiter).filter(Boolean)
   const present = paths.filter((path) => existsSync(path))
   // If no file exists at all, the attempt to read the first one gives the error message.
-  const files = (present.length > 0 ? present : paths).map((path) => {
+  return (present.length > 0 ? present : paths).map((path) => {
     const parsed = parseYaml(read(path).toString('utf8'))
     if (parsed.kind === 'error') throw new Error(`${path}: ${parsed.message}`)
-    return { path, document: isObject(parsed.value) ? parsed.value : {} }
+    return s.readFields(kubeconfigSchema(dirname(path)), parsed.value)
   })
-  const entries = (key: string): readonly Json[] =>
-    files.flatMap(({ path, document }) => {
-      const list = document[`${key}s`]
-      return (Array.isArray(list) ? list : []).filter(isObject).map((entry) => {
-        const section = sectionOf(entry, key)
-        const absolute = FILE_KEYS.filter((one) => isTruthy(section?.[one])).map(
-          (one) => [one, resolve(dirname(path), textForm(section?.[one]))] as const,
-        )
-        return { ...entry, [key]: section && { ...section, ...Object.fromEntries(absolute) } }
-      })
-    })
-  const current = files.map(({ document }) => document['current-context']).find(isTruthy) ?? FALLBACK_CONTEXT
-  return {
-    'current-context': current,
-    contexts: entries('context'),
-    clusters: entries('cluster'),
-    users: entries('user'),
-  }
 }
 
 /**
@@ -89,34 +108,37 @@ function readKubeconfigs(pathList: string): JsonObject {
  * @throws an error that names the path and what is missing
  */
 function fromKubeconfig(path: string, wanted: string | null): ApiServer {
-  const document = readKubeconfigs(path)
-  const name = wanted ?? textForm(document['current-context'])
-  const context = sectionOf(entryNamed(document['contexts'], name), 'context')
+  const files = readKubeconfigs(path)
+  const name = wanted ?? files.map((file) => file['current-context']).find(Boolean) ?? FALLBACK_CONTEXT
+  const context = firstNamed(
+    name,
+    files.flatMap(({ contexts }) => contexts),
+  )?.context
   if (!context) throw new Error(`${path} has no context '${name}'`)
-  const cluster = sectionOf(entryNamed(document['clusters'], textForm(context['cluster'])), 'cluster')
-  const user = sectionOf(entryNamed(document['users'], textForm(context['user'])), 'user') ?? {}
-  const server = textForm(cluster?.['server']).replace(/\/+$/, '')
+  const cluster = firstNamed(
+    context.cluster,
+    files.flatMap(({ clusters }) => clusters),
+  )?.cluster
+  const user = firstNamed(
+    context.user,
+    files.flatMap(({ users }) => users),
+  )?.user
+  const server = cluster?.server?.replace(/\/+$/, '') ?? ''
   if (!cluster || !/^https?:\/\/[^/]+$/.test(server)) {
     throw new Error(`${path}: the cluster of context '${name}' has no server of the form https://host[:port]`)
   }
-  // A kubeconfig has a certificate or key either inline, in base64 under `KEY-data`, or as a path under `KEY`.
-  const file = (section: JsonObject, key: string): Buffer | undefined => {
-    if (isTruthy(section[`${key}-data`])) return Buffer.from(textForm(section[`${key}-data`]), 'base64')
-    return isTruthy(section[key]) ? read(textForm(section[key])) : undefined
-  }
-  const [ca, cert, key] = [
-    file(cluster, 'certificate-authority'),
-    file(user, 'client-certificate'),
-    file(user, 'client-key'),
-  ]
-  const plugin = ['exec', 'auth-provider'].find((key) => isTruthy(user[key]))
-  if (plugin && authorizationOf(user) === null && !(cert && key))
+  const ca = inlineOrFile(cluster['certificate-authority-data'], cluster['certificate-authority'])
+  const cert = user && inlineOrFile(user['client-certificate-data'], user['client-certificate'])
+  const key = user && inlineOrFile(user['client-key-data'], user['client-key'])
+  const authorization = user ? authorizationOf(user) : null
+  const plugin = (['exec', 'auth-provider'] as const).find((one) => user?.[one])
+  if (plugin && authorization === null && !(cert && key))
     throw new Error(
       `${path}: the user of context '${name}' logs in by ${plugin}, which is not supported: use a token (kubectl create token) or a client certificate`,
     )
   return {
     url: server,
-    authorization: authorizationOf(user),
+    authorization,
     tls: {
       rejectUnauthorized: parseBool(cluster['insecure-skip-tls-verify']) !== true,
       ...(ca ? { ca } : {}),
@@ -125,22 +147,19 @@ function fromKubeconfig(path: string, wanted: string | null): ApiServer {
   }
 }
 
-function authorizationOf(user: JsonObject): string | null {
-  if (isTruthy(user['token'])) return `Bearer ${textForm(user['token'])}`
-  if (isTruthy(user['tokenFile'])) return `Bearer ${read(textForm(user['tokenFile'])).toString('utf8').trim()}`
-  if (!isTruthy(user['username'])) return null
-  const pair = `${textForm(user['username'])}:${textForm(user['password'])}`
-  return `Basic ${Buffer.from(pair, 'utf8').toString('base64')}`
+function firstNamed<T extends { readonly name: string }>(name: string | null, entries: readonly T[]): T | undefined {
+  return entries.find((entry) => entry.name === name)
 }
 
-function entryNamed(list: Json | undefined, name: string): JsonObject | null {
-  const items: readonly Json[] = Array.isArray(list) ? (list as readonly Json[]) : []
-  return items.find((item): item is JsonObject => isObject(item) && item['name'] === name) ?? null
+function inlineOrFile(base64: string | null, path: string | null): Buffer | null {
+  if (base64 !== null) return Buffer.from(base64, 'base64')
+  return path === null ? null : read(path)
 }
 
-function sectionOf(entry: JsonObject | null, key: string): JsonObject | null {
-  const value = entry?.[key]
-  return isObject(value) ? value : null
+function authorizationOf({ token, tokenFile, username, password }: User): string | null {
+  if (token !== null) return `Bearer ${token}`
+  if (tokenFile !== null) return `Bearer ${read(tokenFile).toString('utf8').trim()}`
+  return username === null ? null : `Basic ${Buffer.from(`${username}:${textForm(password)}`).toString('base64')}`
 }
 
 function readIfThere(path: string): string {
