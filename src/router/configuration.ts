@@ -126,18 +126,14 @@ function toConfiguration(document: JsonObject, findings: Finding[]): RouterConfi
       if (taken.has(port)) clusters.section(scope).fatal('sessions', `the port ${port} has another use in this file`)
       taken.add(port)
     }
-  // `messagesOf('fatal')` returns every finding that is no warning, whatever its own severity.
-  const messagesOf = (severity: string): readonly string[] =>
-    findings.filter((one) => (one.severity === 'warning') === (severity === 'warning')).map(printFinding)
-  const problems = messagesOf('fatal')
-  return problems.length > 0
-    ? { kind: 'problems', problems }
-    : { kind: 'configuration', config, warnings: messagesOf('warning') }
+  const problems = findings.filter(({ severity }) => severity !== 'warning').map(printFinding)
+  if (problems.length > 0) return { kind: 'problems', problems }
+  return { kind: 'configuration', config, warnings: findings.map(printFinding) }
 }
 
 /** The name includes the pooler's port. If two routers on one host had one name, a stopping primary would take the answer of one for both. */
 function defaultName(routes: readonly ClusterRoute[]): string {
-  const [pooler] = routes.flatMap(({ poolers: all }) => all)
+  const [pooler] = routes.flatMap(({ poolers }) => poolers)
   const port = pooler ? portOf(pooler.socket) : routes.flatMap(({ sessions }) => sessions)[0]?.port
   return port === undefined ? hostname() : `${hostname().slice(0, HOST_MAX)}:${port}`
 }
@@ -145,8 +141,8 @@ function defaultName(routes: readonly ClusterRoute[]): string {
 /** Lists the sockets and files that more than one cluster uses, each with those clusters. */
 function usedTwice(clusters: readonly ClusterRoute[]): readonly (readonly [string, readonly string[]])[] {
   const users = new Map<string, Set<string>>()
-  for (const { scope, poolers: all } of clusters)
-    for (const { socket, include } of all)
+  for (const { scope, poolers } of clusters)
+    for (const { socket, include } of poolers)
       for (const place of [socket, include]) users.set(place, (users.get(place) ?? new Set()).add(scope))
   return [...users].filter(([, scopes]) => scopes.size > 1).map(([place, scopes]) => [place, [...scopes]])
 }
@@ -193,8 +189,8 @@ function clusterRoute(scope: string, section: Section): ClusterRoute {
     },
     holdLimitMs: seconds * 1000,
     sessions,
-    poolers: needsPooler || section.get('pgbouncer') ? poolers(section.section('pgbouncer')) : [],
-    haproxy: section.get('haproxy') ? haproxy(section.section('haproxy')) : null,
+    poolers: needsPooler || section.get('pgbouncer') ? poolerConfigs(section.section('pgbouncer')) : [],
+    haproxy: section.get('haproxy') ? haproxyConfig(section.section('haproxy')) : null,
   }
 }
 
@@ -246,7 +242,7 @@ function serverCaOf(section: Section): string | null {
   return path
 }
 
-function haproxy(section: Section): HaproxyConfig {
+function haproxyConfig(section: Section): HaproxyConfig {
   refuseUnknownKeys(section, ['socket', 'backend'])
   const [socket, backend] = [section.required('socket'), section.required('backend')]
   if (backend !== '' && !/^[\w.:-]+$/.test(backend)) section.fatal('backend', `"${backend}" is no name of a section`)
@@ -257,7 +253,7 @@ function haproxy(section: Section): HaproxyConfig {
  * Reads the section `pgbouncer`, with one entry for each PgBouncer socket. `include` is the file into which the router writes the servers' addresses.
  * `databases` go to the primary, and `readers` are for clients that only read.
  */
-function poolers(section: Section): readonly PoolerConfig[] {
+function poolerConfigs(section: Section): readonly PoolerConfig[] {
   refuseUnknownKeys(section, ['sockets', 'include', 'databases', 'readers', 'server_ca', 'lookup'])
   const sockets = section.list('sockets') ?? []
   const include = section.required('include')

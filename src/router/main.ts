@@ -55,20 +55,21 @@ async function runCommand(args: readonly string[]): Promise<number> {
     // The `before_stop` script succeeds even if the hold has failed, because PostgreSQL has to stop.
     return 0
   }
-  const isPrint = word === 'print' && third !== undefined
-  const command = ['check', 'setup'].includes(word) && second !== '' ? word : null
-  // The configuration file is the last argument of `print`, the first of `check` and `setup`, and the only argument of a plain run.
-  const path = isPrint ? third : command ? second : word
+  if (word === 'print' && third !== undefined) return withConfiguration(third, (config) => print(second, config))
+  if (word === 'check' && second !== '') return withConfiguration(second, check)
+  if (word === 'setup' && second !== '')
+    return withConfiguration(second, (config) => setUp(config, second, third ?? PGBOUNCER_INI))
+  return withConfiguration(word, (config) => run(config, word))
+}
+
+async function withConfiguration(path: string, command: (config: RouterConfig) => Promise<number>): Promise<number> {
   const loaded = await loadRouterConfiguration(path)
   if (loaded.kind === 'problems') {
     for (const problem of loaded.problems) process.stderr.write(`${path}: ${problem}\n`)
     return 1
   }
   for (const warning of loaded.warnings) process.stderr.write(`${path}: ${warning}\n`)
-  const { config } = loaded
-  if (isPrint) return print(second, config)
-  if (command === 'setup') return setUp(config, path, third ?? PGBOUNCER_INI)
-  return command === 'check' ? check(config) : run(config, path)
+  return command(loaded.config)
 }
 
 /** @param path the router's configuration file. Its owner is the user of the router and PgBouncer. */
@@ -85,7 +86,7 @@ async function setUp(config: RouterConfig, path: string, iniPath: string): Promi
   if (!primary)
     throw new Error(`nothing was changed: ${backends ? 'the cluster has no primary' : NO_MEMBER_ANSWERS.text}`)
   const written = await setUpPooler({
-    main: iniPath,
+    iniPath,
     text: printPgbouncer(config, { withLookup: false }),
     pooler: first.pooler,
     primary,

@@ -7,6 +7,7 @@ import { loadTls } from '../http/tls.ts'
 import type { Clock } from '../ports/clock.ts'
 import { pollUntil } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
+import { Notifier } from '../ports/news.ts'
 import type { AnnouncementReceiver } from './announcements/service.ts'
 import type { ClusterRoute } from './configuration.ts'
 import { chooseReaders, NO_READERS, type Reader } from './core/readers.ts'
@@ -19,7 +20,7 @@ import { Members } from './members/members.ts'
 import { isServerFrozen, refusesConnections } from './members/probe.ts'
 import { hostsInIncludeFile } from './pgbouncer/include-file.ts'
 import { type HoldResult, Pooler } from './pgbouncer/pooler.ts'
-import { keepCopy } from './pgbouncer/secrets-copy.ts'
+import { keepSecretsCopy } from './pgbouncer/secrets-copy.ts'
 import { PoolerWatch } from './pgbouncer/watch.ts'
 import { Relay, type SessionAddress } from './sessions/relay.ts'
 
@@ -36,19 +37,12 @@ const ANSWER_MARGIN_MS = 200
 /** After news from a member, the router makes its next decision within this time. */
 const REACTION_MS = 500
 const CONNECT_MS = 4000
-const LOST = 'the primary is lost'
+const PRIMARY_LOST = 'the primary is lost'
 /** The result of a hold for a pooler that need not be paused, because none of its clients is on the primary. */
 const NOTHING_TO_HOLD: HoldResult = { outcome: 'held', open: 0 }
 const NEVER_ABORTED = new AbortController().signal
 
-/**
- * Routes the clients of one cluster: it polls the members, decides (core/step.ts, by the rules in core/rules.ts), and controls PgBouncer, HAProxy
- * and its own relays of sessions. The actions are:
- * - `hold`: the primary is stopping or lost, so the poolers are paused, and clients wait instead of getting errors.
- * - `point`: clients are sent to a new primary. With `cut`, their connections to the old one are closed.
- * - `resume`: the hold ends, and clients go on at the same server.
- * - `let go`: the hold has lasted too long without a primary, so clients are released and get errors.
- */
+/** Routes the clients of one cluster: it polls the members, decides (core/step.ts), and controls PgBouncer, HAProxy and its own relays of sessions. */
 export class Router {
   readonly #config: ClusterRoute
   readonly #parts: RouterParts
@@ -63,7 +57,7 @@ export class Router {
   readonly #authorizations: string[] = []
   #keyPassword: string | null = null
   #route: Route
-  #wake: (() => void) | null = null
+  readonly #news: Notifier
   #hasNews = false
   #isLeaving = false
   #readers = NO_READERS
@@ -77,6 +71,7 @@ export class Router {
     const { clock, log, name } = parts
     this.#config = config
     this.#parts = parts
+    this.#news = new Notifier(clock)
     this.#route = { target: null, hold: null, isHoldExhausted: false, startedAt: clock.now() }
     this.#poolers = poolers.map((pooler) => new Pooler(pooler, { clock, log }))
     const hasTarget = (): boolean => this.#route.target !== null
@@ -164,13 +159,12 @@ export class Router {
     this.#members.start()
     this.#listenAt(this.#config.sessions)
     for (const watch of this.#watches) void watch.run(signal)
-    for (const { config } of this.#poolers) void keepCopy(config, this.#parts, signal)
-    const { discover: name, members: seeds, poolers } = this.#config
-    // The setting `discover` (`name` here) is a DNS name that resolves to all members. Without it, the hosts in PgBouncer's include files are asked
-    // if no configured member (`seeds`) answers.
+    for (const { config } of this.#poolers) void keepSecretsCopy(config, this.#parts, signal)
+    const { members, poolers } = this.#config
     const hosts = (await Promise.all(poolers.map(({ include }) => hostsInIncludeFile(include)))).flat()
-    if (name === null) void fallBackToHosts({ seeds, hosts }, this.#members, clock, signal)
-    else void discover(name, this.#members, clock, signal)
+    if (this.#config.discover === null)
+      void fallBackToHosts({ configured: members, hosts }, this.#members, clock, signal)
+    else void discover(this.#config.discover, this.#members, clock, signal)
     await this.#recordEarlierWait()
     while (!signal.aborted) {
       this.#hasNews = false
@@ -192,7 +186,7 @@ export class Router {
         this.#perform(action, before),
         this.#routeReaders(facts),
       ]).then(() => {})
-      if (action.kind === 'none') await this.#awaitNews()
+      if (action.kind === 'none' && !this.#hasNews) await this.#news.next(DECIDE_EVERY_MS, NEVER_ABORTED)
     }
     this.#members.stop()
     this.#listenAt([])
@@ -212,7 +206,7 @@ export class Router {
   #routeAgain(pooler: Pooler): void {
     const { target, hold } = this.#route
     if (hold && this.#needsHold(pooler))
-      void pooler.holdAgain({ because: LOST, answerMs: null, limitMs: this.#config.holdLimitMs })
+      void pooler.holdAgain({ because: PRIMARY_LOST, answerMs: null, limitMs: this.#config.holdLimitMs })
     else if (target) void pooler.routeTo(target, this.#readers.chosen)
   }
 
@@ -249,20 +243,18 @@ export class Router {
         return
       case 'point': {
         const { to, cut } = action
-        // `whom` says whose connections a `cut` closes: those of the writers, and those of the read-only clients if the old primary served them too.
-        const whom = this.#readers.chosen.some(({ member }) => member === before.target?.member) ? 'all' : 'writers'
+        const didServeReaders = this.#readers.chosen.some(({ member }) => member === before.target?.member)
         const proxies = this.#haproxies.map((haproxy) => haproxy.routeTo(to))
         const areRouted = await this.#routePoolers(to)
         const where = `${to.member} (${to.host}:${to.port}, timeline ${to.timeline})`
         if (areRouted && (await Promise.all(proxies)).every(Boolean)) {
           log.info(`${scope}: clients go to ${where}${this.#holdTimeText(before)}`)
-          // A target's `epoch` has nothing to do with fast failover. A higher one means that a logical upgrade has moved the clients to its other
-          // cluster.
+          // A logical upgrade has moved the clients to its other cluster.
           if (to.epoch > (before.target?.epoch ?? 0)) void this.#reportArrival(to)
         }
-        // A router that has just started (it had no target) gets no `cut`, because it does not know the old primary. But a failover may have preceded
-        // its start, so it closes the connections to each former server that gives no sign of life.
-        if (cut) this.#disconnectClients(whom)
+        // A router that has just started does not know the old primary. But a failover may have preceded its start, so it closes the connections
+        // to each former server that gives no sign of life.
+        if (cut) this.#disconnectClients(didServeReaders ? 'all' : 'writers')
         else if (before.target === null && areRouted) this.#disconnectClients('on dead servers')
         return
       }
@@ -297,10 +289,9 @@ export class Router {
   /** @param handover the primary's announcement of a planned stop, which is answered with the outcome. It is `null` if the primary was lost */
   async #hold(handover: Handover | null): Promise<void> {
     const { holdLimitMs } = this.#config
-    // `answerMs` is how long the poolers may wait for open transactions before the router answers the primary.
     const answerMs = handover && Math.max(handover.limitMs - ANSWER_MARGIN_MS, handover.limitMs / 2)
     const member = this.#route.target?.member
-    const order = { because: handover?.because ?? LOST, answerMs, limitMs: holdLimitMs }
+    const order = { because: handover?.because ?? PRIMARY_LOST, answerMs, limitMs: holdLimitMs }
     const held = await Promise.all(
       this.#poolers.map(async (pooler) => (this.#needsHold(pooler) ? pooler.hold(order) : NOTHING_TO_HOLD)),
     )
@@ -318,7 +309,7 @@ export class Router {
     const polling = { everyMs: REACTION_MS / 10, limitMs: REACTION_MS, signal: NEVER_ABORTED }
     if (!this.#route.hold && !(await pollUntil(this.#parts.clock, polling, () => this.#route.hold))) return null
     const answerMs = Math.max(limitMs - REACTION_MS - ANSWER_MARGIN_MS, limitMs / 2)
-    const order = { because: LOST, answerMs, limitMs: this.#config.holdLimitMs }
+    const order = { because: PRIMARY_LOST, answerMs, limitMs: this.#config.holdLimitMs }
     return this.#combined(await Promise.all(this.#poolers.map((pooler) => pooler.hold(order)))).outcome
   }
 
@@ -351,7 +342,7 @@ export class Router {
   /** Disconnects a replica's clients only if its PostgreSQL is silent. Queries may finish on a replica that only lags, or has only lost its agent. */
   async #disconnectIfSilent(replica: Reader, poolers: readonly Pooler[]): Promise<void> {
     if (await isServerFrozen(replica, this.#parts.clock))
-      await Promise.all(poolers.map((pooler) => pooler.cutReaders(replica)))
+      await Promise.all(poolers.map((pooler) => pooler.disconnectReaders(replica)))
   }
 
   #holdTimeText({ hold }: Route): string {
@@ -360,15 +351,7 @@ export class Router {
 
   readonly #onNews = (): void => {
     this.#hasNews = true
-    this.#wake?.()
-  }
-
-  async #awaitNews(): Promise<void> {
-    if (this.#hasNews) return
-    const waiting = new AbortController()
-    this.#wake = () => waiting.abort()
-    await this.#parts.clock.sleep(DECIDE_EVERY_MS, waiting.signal)
-    this.#wake = null
+    this.#news.notifyAll()
   }
 
   /** Combines the outcomes of the poolers, of which the worst counts. Sessions are not waited for. With only HAProxy the hold fails, because it cannot hold clients. */

@@ -1,10 +1,11 @@
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { isObject, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { later } from '../../cluster/time.ts'
 import { readSecrets } from '../../config/secret-files.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
 import { readAtMost } from '../../files/read.ts'
 import { createHttpClient } from '../../http/client.ts'
-import { loadTls } from '../../http/tls.ts'
+import { loadTls, NO_TLS_FILES } from '../../http/tls.ts'
 import type { Clock } from '../../ports/clock.ts'
 
 const LIMIT_MS = 5000
@@ -36,7 +37,7 @@ export async function holdClients(
   const http = createHttpClient(
     {
       userAgent: 'matriarch-router',
-      tls: () => loadTls(NO_FILES, 'none'),
+      tls: () => loadTls(NO_TLS_FILES, 'none'),
       credentials: credentialsOf(secrets.document),
     },
     clock,
@@ -61,14 +62,10 @@ export async function holdClients(
   http.close()
 }
 
-const NO_FILES = { cacert: null, cert: null, key: null, keyPassword: null }
+const User = s.object({ username: s.text, password: s.text })
 
 /** Prefers the unprivileged user for routers, if the file has one. */
-function credentialsOf(document: JsonObject): { readonly username: string; readonly password: string } | null {
-  const restapi = isObject(document['restapi']) ? document['restapi'] : {}
-  for (const user of [restapi['routers'], restapi['authentication']]) {
-    const { username, password } = isObject(user) ? user : {}
-    if (typeof username === 'string' && typeof password === 'string') return { username, password }
-  }
-  return null
+function credentialsOf(document: JsonObject): s.Output<typeof User> | null {
+  const { routers, authentication } = sectionOf(document, 'restapi')
+  return s.read(User, routers) ?? s.read(User, authentication)
 }

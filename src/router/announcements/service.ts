@@ -1,7 +1,9 @@
 import { timingSafeEqual } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
+import * as v from 'valibot'
 import type { HoldOutcome } from '../../cluster/reports/routing.ts'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 
 /** Receives the announcements that a Patroni member is about to stop, for one of the clusters that this router serves. */
 export interface AnnouncementReceiver {
@@ -17,6 +19,12 @@ const REQUEST_MS = 5000
 const CONNECTIONS_MAX = 64
 /** An announcement may ask for a wait of at most a minute. */
 const LIMIT_MAX_MS = 60_000
+
+const Announcement = s.snakeCase({
+  scope: s.text,
+  member: s.text,
+  limitMs: v.pipe(s.number, v.gtValue(0), v.maxValue(LIMIT_MAX_MS)),
+})
 
 interface Reply {
   readonly status: number
@@ -40,11 +48,9 @@ export function announcementServer(clusters: readonly AnnouncementReceiver[]): S
 
 async function reply(request: IncomingMessage, clusters: readonly AnnouncementReceiver[]): Promise<Reply> {
   if (request.method !== 'POST' || request.url !== '/hold') return { status: 404, text: 'expected POST /hold' }
-  const body = parseJson(await bodyOf(request))
-  const { scope, member, limit_ms: limitMs } = isObject(body) ? body : {}
-  const isValidLimit = typeof limitMs === 'number' && limitMs > 0 && limitMs <= LIMIT_MAX_MS
-  if (typeof scope !== 'string' || typeof member !== 'string' || !isValidLimit)
-    return { status: 400, text: 'expected {"scope": "…", "member": "…", "limit_ms": 5000}' }
+  const announcement = s.read(Announcement, parseJson(await bodyOf(request)))
+  if (!announcement) return { status: 400, text: 'expected {"scope": "…", "member": "…", "limit_ms": 5000}' }
+  const { scope, member, limitMs } = announcement
   const cluster = clusters.find((one) => one.scope === scope)
   if (cluster?.authorization && !isSame(request.headers.authorization ?? '', cluster.authorization))
     return { status: 401, text: 'not authenticated' }

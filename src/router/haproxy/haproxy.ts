@@ -1,7 +1,7 @@
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Target } from '../core/route.ts'
-import { RetryingQueue } from '../insistence.ts'
+import { RetryingQueue } from '../retrying-queue.ts'
 import { parseServers, runtimeCommand } from './runtime.ts'
 
 export interface HaproxyConfig {

@@ -30,7 +30,7 @@ test('if no configured member answers, the router asks the hosts to which it las
       seen: [{ picture: null, isAnswering, hasBeenAsked: true, refuses: false }],
       setDnsAddresses: (more: readonly string[]) => void urls.push(...more),
     }
-    const places = { seeds: ['https://192.0.2.11:8008'], hosts: ['192.0.2.14', '2001:db8::e'] }
+    const places = { configured: ['https://192.0.2.11:8008'], hosts: ['192.0.2.14', '2001:db8::e'] }
     const clock = { sleep: async () => undefined } as unknown as Clock
     await fallBackToHosts(places, members, clock, new AbortController().signal)
     return urls

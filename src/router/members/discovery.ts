@@ -32,29 +32,29 @@ export async function discover(
     const schemes = lookupsWithoutAnswer >= TLS_AFTER_LOOKUPS && port !== '' ? [protocol, 'https:'] : [protocol]
     const hosts = addresses.map(({ address, family }) => (family === 6 ? `[${address}]` : address))
     members.setDnsAddresses(schemes.flatMap((scheme) => hosts.map((host) => `${scheme}//${host}:${port}`)))
-    lookupsWithoutAnswer = members.seen.some(({ isAnswering: isHeard }) => isHeard) ? 0 : lookupsWithoutAnswer + 1
+    lookupsWithoutAnswer = members.seen.some(({ isAnswering }) => isAnswering) ? 0 : lookupsWithoutAnswer + 1
     await clock.sleep(lookupsWithoutAnswer === 0 ? SLOW_LOOKUP_MS : FAST_LOOKUP_MS, signal)
   }
 }
 
 /** The configured members get this long to answer before other hosts are tried. */
-const SEEDS_MS = 3000
+const CONFIGURED_FIRST_MS = 3000
 
 /**
  * All configured members may have been replaced since the file was written. If none answers after the start, the router also asks the hosts to
  * which it last sent clients, with the scheme and port of the configured ones.
  */
 export async function fallBackToHosts(
-  { seeds, hosts }: { readonly seeds: readonly string[]; readonly hosts: readonly string[] },
+  { configured, hosts }: { readonly configured: readonly string[]; readonly hosts: readonly string[] },
   members: Pick<Members, 'seen' | 'setDnsAddresses'>,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
   if (hosts.length === 0) return
-  await clock.sleep(SEEDS_MS, signal)
-  if (signal.aborted || members.seen.some(({ isAnswering: isHeard }) => isHeard)) return
-  const urls = seeds.flatMap((seed) => {
-    const { protocol, port } = new URL(seed)
+  await clock.sleep(CONFIGURED_FIRST_MS, signal)
+  if (signal.aborted || members.seen.some(({ isAnswering }) => isAnswering)) return
+  const urls = configured.flatMap((url) => {
+    const { protocol, port } = new URL(url)
     return hosts.map((host) => `${protocol}//${joinHostPort(host, port)}`)
   })
   members.setDnsAddresses(urls.filter((url) => URL.canParse(url)))

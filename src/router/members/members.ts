@@ -53,8 +53,8 @@ export class Members {
   /** Starts listening to new members, and forgets those that have gone. */
   updateListeners(): void {
     this.#partner?.updateListeners()
-    // `picture` is a member's last answer, which has the REST URLs of all members. Nothing is forgotten while no member answers.
-    const answers = this.#own.flatMap(({ picture, isAnswering: isHeard }) => (picture && isHeard ? [picture] : []))
+    // Nothing is forgotten while no member answers.
+    const answers = this.#own.flatMap(({ picture, isAnswering }) => (picture && isAnswering ? [picture] : []))
     if (answers.length === 0) return
     const answering = new Set(answers.map(({ member }) => member))
     const reportedUrls = answers.flatMap(({ members }) => Object.entries(members))
@@ -63,13 +63,8 @@ export class Members {
     for (const [name, url] of reportedUrls)
       if (!answering.has(name) && URL.canParse(url) && /^https?:/.test(url)) this.#listen(originOf(url))
     for (const [origin, { listener, end }] of this.#listeners) {
-      if (
-        this.#configured.has(origin) ||
-        this.#dnsOrigins.has(origin) ||
-        known.has(origin) ||
-        listener.seen.isAnswering
-      )
-        continue
+      const isListed = this.#configured.has(origin) || this.#dnsOrigins.has(origin) || known.has(origin)
+      if (isListed || listener.seen.isAnswering) continue
       end.abort()
       this.#listeners.delete(origin)
     }

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import type { Problem } from '../../cluster/reports/problem.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import type { Target } from '../core/route.ts'
-import { Console, type ConsoleRow, setting } from './console.ts'
+import { type ConsoleRow, setting, withConsole } from './console.ts'
 import { readIniFiles } from './ini-files.ts'
 import { checkLookup } from './lookup.ts'
 import { type PoolerConfig, writerAddresses } from './pooler.ts'
@@ -78,21 +78,19 @@ export function checkSettings(rows: readonly ConsoleRow[]): readonly CheckFindin
 /**
  * Finds mistakes that clients would notice only when the primary moves. These are a missing `%include` of the router's file, and old database
  * entries beside it.
- * @param main the path of `pgbouncer.ini`
  */
 export async function checkFiles(
-  main: string,
+  iniPath: string,
   { include, databases, readers }: Omit<PoolerConfig, 'socket'>,
 ): Promise<readonly CheckFinding[]> {
   if (!existsSync(include))
     return [
       { severity: 'error', text: `the router has not written ${include}: start it, or see its log for the reason` },
     ]
-  // `files` is `null` if the configuration cannot be read. Its `databases` are the entries outside the router's file.
-  const files = await readIniFiles(main, include)
+  const files = await readIniFiles(iniPath, include)
   if (!files) return []
-  if (!files.includesOurs)
-    return [{ severity: 'error', text: `clients will not follow the primary: ${main} lacks "%include ${include}"` }]
+  if (!files.includesRouterFile)
+    return [{ severity: 'error', text: `clients will not follow the primary: ${iniPath} lacks "%include ${include}"` }]
   // An entry of the user's for a routed database is an error. If the router only has the wildcard `*` for it, the entry gets a warning.
   const routed = Object.keys({ ...databases, ...readers })
   return files.databases
@@ -112,23 +110,19 @@ export async function checkPooler(
   primary: Pick<Target, 'member' | 'host' | 'port'> | null,
 ): Promise<readonly CheckFinding[]> {
   try {
-    const console = await Console.open(pooler.socket)
-    try {
+    return await withConsole(pooler.socket, async (console): Promise<readonly CheckFinding[]> => {
       const addresses = await writerAddresses(console, pooler)
       const rows = await console.ask('SHOW CONFIG')
       const copy = setting(rows, 'auth_file') === copyPath(pooler.include) ? await readCopy(pooler.include) : null
-      const settings = [
+      const findings = [
         ...(await checkFiles(setting(rows, 'conffile') ?? '', pooler)),
         ...checkSettings(rows),
-        // With `lookup`, PgBouncer asks the database for its clients' passwords, so that setup is checked too.
         ...(pooler.lookup ? await checkLookup(pooler.socket, pooler.lookup, rows, copy?.source ?? null) : []),
       ]
-      if (!primary || addresses.length === 0 || addresses.includes(`${primary.host}:${primary.port}`)) return settings
+      if (!primary || addresses.length === 0 || addresses.includes(`${primary.host}:${primary.port}`)) return findings
       const text = `clients are led to ${addresses.join(', ')}, but ${primary.member} (${primary.host}:${primary.port}) is the primary: does the router run?`
-      return [{ severity: 'error', text }, ...settings]
-    } finally {
-      console.close()
-    }
+      return [{ severity: 'error', text }, ...findings]
+    })
   } catch (error) {
     const isDead = ['ENOENT', 'ECONNREFUSED'].includes((error as NodeJS.ErrnoException).code ?? '')
     const advice = isDead ? 'PgBouncer does not run: see journalctl -u pgbouncer' : 'run this as the user of the pooler'

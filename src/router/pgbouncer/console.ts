@@ -71,6 +71,15 @@ export class Console {
   }
 }
 
+export async function withConsole<T>(socket: string, work: (console: Console) => Promise<T>): Promise<T> {
+  const console = await Console.open(socket)
+  try {
+    return await work(console)
+  } finally {
+    console.close()
+  }
+}
+
 /** @returns `null` if the setting is missing or empty */
 export function setting(rows: readonly ConsoleRow[], key: string): string | null {
   const value = rows.find((row) => row['key'] === key)?.['value']

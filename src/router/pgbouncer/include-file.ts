@@ -15,7 +15,7 @@ export type Databases = Readonly<Record<string, string | null>>
 const HEAD = '; Written by matriarch router, which replaces this file whenever the primary moves.\n[databases]\n'
 
 export function includeText(
-  names: {
+  config: {
     readonly include: string
     readonly databases: Databases
     readonly readers: Databases
@@ -25,17 +25,19 @@ export function includeText(
   readers: readonly Reader[],
 ): string {
   // An entry inherits only an `auth_user` that PgBouncer has read before it, and this file is usually included first.
-  const login = names.lookup && !hasCopy(names.include) ? ` auth_user=${ROUTER_LOGIN.role}` : ''
+  const login = config.lookup && !hasCopy(config.include) ? ` auth_user=${ROUTER_LOGIN.role}` : ''
   const lines = (databases: Databases, hosts: readonly string[], port: number): string[] =>
-    Object.entries(databases).map(([name, on]) => {
-      const database = on === null ? '' : ` dbname=${on}`
+    Object.entries(databases).map(([name, serverName]) => {
+      const database = serverName === null ? '' : ` dbname=${serverName}`
       return `${name} = host=${hosts.join(',')} port=${port}${database}${login}\n`
     })
   const [first = target] = readers
   const hosts = readers.length > 0 ? readers.map(({ host }) => host) : [target.host]
-  return [HEAD, ...lines(names.databases, [target.host], target.port), ...lines(names.readers, hosts, first.port)].join(
-    '',
-  )
+  return [
+    HEAD,
+    ...lines(config.databases, [target.host], target.port),
+    ...lines(config.readers, hosts, first.port),
+  ].join('')
 }
 
 /** Reads the hosts that an earlier run of the router has left in PgBouncer's include file. */

@@ -3,7 +3,7 @@ import { isAbsolute } from 'node:path'
 
 /** What the DBA's own configuration files of a PgBouncer say, without the file that the router writes. */
 export interface IniFiles {
-  readonly includesOurs: boolean
+  readonly includesRouterFile: boolean
   /** The entries of the section `[databases]`. Only their names are kept, because the values may hold passwords. */
   readonly databases: readonly { readonly name: string; readonly file: string }[]
   /** The settings whose names begin with `auth_`. */
@@ -16,17 +16,17 @@ const FILES_MAX = 100
  * Reads `pgbouncer.ini` and what it includes. The console does not tell from which file an entry comes.
  * @returns `null` if a file cannot be read, or its path is relative to the working directory of PgBouncer
  */
-export async function readIniFiles(main: string, ours: string): Promise<IniFiles | null> {
+export async function readIniFiles(iniPath: string, routerFile: string): Promise<IniFiles | null> {
   const resolved = (path: string): Promise<string> => realpath(path).catch(() => path)
   const databases: { name: string; file: string }[] = []
   const authentication = new Map<string, string>()
-  let includesOurs = false
+  let includesRouterFile = false
   let section = ''
   let count = 0
   const read = async (file: string): Promise<void> => {
     if (!isAbsolute(file) || ++count > FILES_MAX) throw new Error(`${file} is not followed`)
-    if ((await resolved(file)) === (await resolved(ours))) {
-      includesOurs = true
+    if ((await resolved(file)) === (await resolved(routerFile))) {
+      includesRouterFile = true
       section = 'databases'
       return
     }
@@ -38,8 +38,8 @@ export async function readIniFiles(main: string, ours: string): Promise<IniFiles
       if (section === 'pgbouncer' && name?.startsWith('auth_')) authentication.set(name, value)
     }
   }
-  return read(main).then(
-    () => ({ includesOurs, databases, authentication }),
+  return read(iniPath).then(
+    () => ({ includesRouterFile, databases, authentication }),
     () => null,
   )
 }

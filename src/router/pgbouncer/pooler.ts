@@ -8,11 +8,10 @@ import { pollUntil } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Reader } from '../core/readers.ts'
 import type { Target } from '../core/route.ts'
-import { RetryingQueue } from '../insistence.ts'
-import { Console, type ConsoleRow, setting } from './console.ts'
-import { cutConnections, deadServers } from './cut.ts'
-import { disconnectReplicaClients } from './cut-readers.ts'
+import { RetryingQueue } from '../retrying-queue.ts'
+import { Console, type ConsoleRow, setting, withConsole } from './console.ts'
 import { DeadManSwitch } from './dead-man.ts'
+import { deadServers, disconnectHungClients, disconnectReplicaClients } from './hung-clients.ts'
 import { type Databases, includeText, putIncludeFile } from './include-file.ts'
 import type { Lookup } from './lookup.ts'
 
@@ -190,20 +189,9 @@ export class Pooler {
 
   /** Returns for how long the first client in a queue has been waiting, or 0 if none waits or the console does not answer. */
   async longestWaitMs(): Promise<number> {
-    let console: Console | undefined
-    try {
-      console = await Console.open(this.config.socket)
-      const pools = await console.ask('SHOW POOLS')
-      return Math.max(
-        0,
-        ...pools.map((pool) => Number(pool['maxwait']) * 1000 + Number(pool['maxwait_us']) / 1000 || 0),
-      )
-    } catch {
-      // The error is not logged here, because the first command that the router sends to this pooler will report it.
-      return 0
-    } finally {
-      console?.close()
-    }
+    // An error is not logged here, because the first command that the router sends to this pooler will report it.
+    const pools = await withConsole(this.config.socket, (console) => console.ask('SHOW POOLS')).catch(() => [])
+    return Math.max(0, ...pools.map((pool) => Number(pool['maxwait']) * 1000 + Number(pool['maxwait_us']) / 1000 || 0))
   }
 
   /** Ends the retries. */
@@ -213,14 +201,9 @@ export class Pooler {
 
   /** Checks where the pooler really sends clients, because PgBouncer gives no error for a file that it does not read. */
   async #verify({ host, port }: Target): Promise<void> {
-    const console = await Console.open(this.config.socket)
-    try {
-      const places = await writerAddresses(console, this.config)
-      if (places.length > 0 && !places.includes(`${host}:${port}`))
-        throw new Error(`PgBouncer has not read ${this.config.include}: it needs "%include", and the right to read it`)
-    } finally {
-      console.close()
-    }
+    const addresses = await withConsole(this.config.socket, (console) => writerAddresses(console, this.config))
+    if (addresses.length > 0 && !addresses.includes(`${host}:${port}`))
+      throw new Error(`PgBouncer has not read ${this.config.include}: it needs "%include", and the right to read it`)
   }
 
   /**
@@ -229,32 +212,24 @@ export class Pooler {
    * router that has just started, and does not know where the clients were
    */
   async disconnectClients(clients: 'writers' | 'all' | 'on dead servers'): Promise<void> {
-    const console = await Console.open(this.config.socket)
-    try {
+    const count = await withConsole(this.config.socket, async (console) => {
       const isLost =
         clients === 'on dead servers'
           ? await deadServers(console, this.#clock)
           : ({ database }: ConsoleRow) => clients === 'all' || !Object.hasOwn(this.config.readers, String(database))
-      const count = await cutConnections(console, this.#clock, isLost)
-      if (count > 0) this.#log.info(`${this.config.socket}: ended ${count} clients that hung on another server`)
-    } finally {
-      console.close()
-    }
+      return disconnectHungClients(console, this.#clock, isLost)
+    })
+    if (count > 0) this.#log.info(`${this.config.socket}: ended ${count} clients that hung on another server`)
   }
 
   /** Ends the read-only clients that wait for this replica. */
-  async cutReaders(replica: Reader): Promise<void> {
+  async disconnectReaders(replica: Reader): Promise<void> {
     const { socket, readers, databases } = this.config
     const isForReaders = (name: string): boolean =>
       Object.hasOwn(readers, name) || ('*' in readers && !Object.hasOwn(databases, name))
-    const console = await Console.open(socket)
-    try {
-      const count = await disconnectReplicaClients(console, replica, isForReaders)
-      if (count > 0)
-        this.#log.warning(`${socket}: ended ${count} clients that hung on ${replica.member}, which does not answer`)
-    } finally {
-      console.close()
-    }
+    const count = await withConsole(socket, (console) => disconnectReplicaClients(console, replica, isForReaders))
+    if (count > 0)
+      this.#log.warning(`${socket}: ended ${count} clients that hung on ${replica.member}, which does not answer`)
   }
 
   /**
@@ -302,13 +277,8 @@ export class Pooler {
     else this.#log.warning(`${this.config.socket}: no process id in "pidfile": if this router dies now, clients wait`)
   }
 
-  async #openTransactions(): Promise<number> {
-    const console = await Console.open(this.config.socket)
-    try {
-      return await countOf(console, 'sv_active')
-    } finally {
-      console.close()
-    }
+  #openTransactions(): Promise<number> {
+    return withConsole(this.config.socket, (console) => countOf(console, 'sv_active'))
   }
 }
 

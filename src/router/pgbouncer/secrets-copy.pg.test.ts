@@ -9,7 +9,7 @@ import { leaveRoot, newCluster } from '../../../test/support/postgres.ts'
 import { freePorts, LogBook, systemClock } from '../../../test/support/real.ts'
 import { installLookupSql } from '../../cluster/connections/router-lookup.ts'
 import { checkPooler } from './check.ts'
-import { copyPath, keepCopy } from './secrets-copy.ts'
+import { copyPath, keepSecretsCopy } from './secrets-copy.ts'
 import { setUpPooler } from './setup.ts'
 
 const LIMIT_MS = 60_000
@@ -29,21 +29,31 @@ test("a PgBouncer before 1.19 admits new roles to new databases by the router's 
     GRANT USAGE ON SCHEMA matriarch_pooler TO matriarch_pooler; ${installLookupSql()}`)
   const folder = server.socketDir
   const [port = 0] = await freePorts(1)
-  const [main, include, users] = [join(folder, 'pgbouncer.ini'), join(folder, 'orders.ini'), join(folder, 'users.txt')]
+  const [iniPath, include, users] = [
+    join(folder, 'pgbouncer.ini'),
+    join(folder, 'orders.ini'),
+    join(folder, 'users.txt'),
+  ]
   const settings = `listen_addr = 127.0.0.1\nlisten_port = ${port}\nunix_socket_dir = ${folder}\npool_mode = transaction`
   writeFileSync(
-    main,
+    iniPath,
     `%include ${include}\n[pgbouncer]\n${settings}\nauth_type = scram-sha-256\nauth_file = ${users}\n`,
   )
   const lookup = { password: 'lookup' }
   const pooler = { socket: join(folder, `.s.PGSQL.${port}`), include, databases: { '*': null }, readers: {}, lookup }
-  const request = { main, text: '', pooler, primary: { host: '127.0.0.1', port: server.port }, owner: statSync(folder) }
+  const request = {
+    iniPath,
+    text: '',
+    pooler,
+    primary: { host: '127.0.0.1', port: server.port },
+    owner: statSync(folder),
+  }
   await setUpPooler(request, undefined, async () => 'PgBouncer 1.18.0')
   const parts = { clock: systemClock, log: new LogBook() }
-  const bouncer = spawn('pgbouncer', ['-q', main], { stdio: 'ignore' })
+  const bouncer = spawn('pgbouncer', ['-q', iniPath], { stdio: 'ignore' })
   t.after(() => bouncer.kill('SIGKILL'))
   t.after(() => server.remove())
-  void keepCopy(pooler, parts, end.signal)
+  void keepSecretsCopy(pooler, parts, end.signal)
   const logsIn = async (user: string, password: string): Promise<boolean> => {
     const client = new Client({ host: '127.0.0.1', port, user, password, database: 'wiki' }).on(
       'error',

@@ -11,7 +11,7 @@ import { errorText } from '../../cluster/text/error-text.ts'
 import { putFile } from '../../files/put-file.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import { Console } from './console.ts'
+import { withConsole } from './console.ts'
 import { authLine, type Lookup, logInForLookup } from './lookup.ts'
 
 const HEAD =
@@ -58,7 +58,7 @@ export async function putCopy(
 }
 
 /** Keeps the file up to date, if there is one. While the lookup fails, as without a primary, the known roles can still log in. */
-export async function keepCopy(
+export async function keepSecretsCopy(
   { socket, include, lookup }: { readonly socket: string; readonly include: string; readonly lookup?: Lookup },
   { clock, log }: { readonly clock: Clock; readonly log: Log },
   signal: AbortSignal,
@@ -66,13 +66,12 @@ export async function keepCopy(
   // The session stays open, because PgBouncer logs each login.
   let client: Client | null = null
   let lastError = ''
-  let isUnread = false
+  let needsReload = false
   const put = async (copy: Copy): Promise<void> => {
-    isUnread = (await putCopy(include, copy)) || isUnread
-    if (!isUnread) return
-    const console = await Console.open(socket)
-    await console.ask('RELOAD').finally(() => console.close())
-    isUnread = false
+    needsReload = (await putCopy(include, copy)) || needsReload
+    if (!needsReload) return
+    await withConsole(socket, (console) => console.ask('RELOAD'))
+    needsReload = false
   }
   for (; !signal.aborted; await clock.sleep(EVERY_MS, signal)) {
     const copy = await readCopy(include)

@@ -10,12 +10,12 @@ after(() => rmSync(parent, { recursive: true }))
 
 function pooler(ini: string, user: ServiceUser | null = null, socketDir = parent) {
   const folder = mkdtempSync(join(parent, 'etc-'))
-  const [main, include] = [join(folder, 'pgbouncer.ini'), join(folder, 'matriarch/orders.ini')]
-  writeFileSync(main, ini)
+  const [iniPath, include] = [join(folder, 'pgbouncer.ini'), join(folder, 'matriarch/orders.ini')]
+  writeFileSync(iniPath, ini)
   const setUp = (host = '192.0.2.11') =>
     setUpPooler(
       {
-        main,
+        iniPath,
         text: `%include ${include}\n`,
         pooler: { socket: join(socketDir, '.s.PGSQL.6432'), include, databases: { '*': null }, readers: {} },
         primary: { host, port: 5432 },
@@ -23,17 +23,17 @@ function pooler(ini: string, user: ServiceUser | null = null, socketDir = parent
       },
       async () => user,
     )
-  return { folder, main, include, setUp }
+  return { folder, iniPath, include, setUp }
 }
 
 test('setup replaces the pgbouncer.ini of the PgBouncer package and keeps a copy, and a second run leaves later edits alone', async () => {
   const packaged = '[databases]\n;; foodb =\n[pgbouncer]\nlisten_port = 6432\n'
-  const { main, include, setUp } = pooler(packaged)
-  assert.deepEqual(await setUp(), [include, `${main}.before-matriarch`, main])
-  assert.equal(readFileSync(`${main}.before-matriarch`, 'utf8'), packaged)
-  writeFileSync(main, '[pgbouncer]\ndefault_pool_size = 50\n', { flag: 'a' })
+  const { iniPath, include, setUp } = pooler(packaged)
+  assert.deepEqual(await setUp(), [include, `${iniPath}.before-matriarch`, iniPath])
+  assert.equal(readFileSync(`${iniPath}.before-matriarch`, 'utf8'), packaged)
+  writeFileSync(iniPath, '[pgbouncer]\ndefault_pool_size = 50\n', { flag: 'a' })
   assert.deepEqual(await setUp('192.0.2.12'), [])
-  assert.match(readFileSync(main, 'utf8'), /^%include .*default_pool_size/s)
+  assert.match(readFileSync(iniPath, 'utf8'), /^%include .*default_pool_size/s)
   assert.match(readFileSync(include, 'utf8'), /^\* = host=192.0.2.11 port=5432$/m)
 })
 
@@ -42,9 +42,9 @@ for (const [ini, reason] of [
   ['%include other.ini\n', /includes a file that cannot be read/],
 ] as const)
   test(`setup writes nothing if the existing pgbouncer.ini may be in use, and fails with "${reason.source}"`, async () => {
-    const { folder, main, setUp } = pooler(ini)
+    const { folder, iniPath, setUp } = pooler(ini)
     await assert.rejects(setUp(), reason)
-    assert.deepEqual([readdirSync(folder), readFileSync(main, 'utf8')], [['pgbouncer.ini'], ini])
+    assert.deepEqual([readdirSync(folder), readFileSync(iniPath, 'utf8')], [['pgbouncer.ini'], ini])
   })
 
 const { uid, gid } = statSync(parent)
@@ -79,15 +79,15 @@ test("setup accepts a socket directory that PgBouncer's user owns, or that syste
 })
 
 function poolerInUse(version: string | null, settings = '') {
-  const { folder, main, include } = pooler('')
+  const { folder, iniPath, include } = pooler('')
   const users = join(folder, 'users.txt')
   writeFileSync(users, '"shop" "old"')
   chmodSync(users, 0o644)
-  writeFileSync(main, `%include ${include}\n[pgbouncer]\nauth_file = ${users}\n${settings}`)
+  writeFileSync(iniPath, `%include ${include}\n[pgbouncer]\nauth_file = ${users}\n${settings}`)
   const setUp = (password: string, installed = version) =>
     setUpPooler(
       {
-        main,
+        iniPath,
         text: '',
         pooler: { socket: join(parent, '.s.PGSQL.6432'), include, databases: {}, readers: {}, lookup: { password } },
         primary: { host: '192.0.2.11', port: 5432 },
@@ -96,14 +96,14 @@ function poolerInUse(version: string | null, settings = '') {
       async () => null,
       async () => installed,
     )
-  return { folder, main, include, users, setUp }
+  return { folder, iniPath, include, users, setUp }
 }
 
 test('with lookup, setup adds its settings and its line to a PgBouncer in use, and a new password replaces only that line', async () => {
-  const { main, include, users, setUp } = poolerInUse('PgBouncer 1.24.1\n', 'default_pool_size = 50\n')
-  assert.deepEqual(await setUp('one'), [users, include, main])
+  const { iniPath, include, users, setUp } = poolerInUse('PgBouncer 1.24.1\n', 'default_pool_size = 50\n')
+  assert.deepEqual(await setUp('one'), [users, include, iniPath])
   assert.match(
-    readFileSync(main, 'utf8'),
+    readFileSync(iniPath, 'utf8'),
     /\[pgbouncer\]\nauth_user = .*\(\$1::pg_catalog.text\)\nauth_dbname = postgres\n.*= 50\n$/s,
   )
   assert.deepEqual(await setUp('one'), [])
@@ -113,9 +113,9 @@ test('with lookup, setup adds its settings and its line to a PgBouncer in use, a
 })
 
 test("with lookup, a PgBouncer before 1.19 gets the router's file as its auth_file, and keeps it after an update", async () => {
-  const { main, include, users, setUp } = poolerInUse('PgBouncer 1.18.0\n')
-  assert.deepEqual(await setUp('one'), [users, `${include}.users`, include, main])
-  assert.equal(readFileSync(main, 'utf8'), `%include ${include}\n[pgbouncer]\nauth_file = ${include}.users\n`)
+  const { iniPath, include, users, setUp } = poolerInUse('PgBouncer 1.18.0\n')
+  assert.deepEqual(await setUp('one'), [users, `${include}.users`, include, iniPath])
+  assert.equal(readFileSync(iniPath, 'utf8'), `%include ${include}\n[pgbouncer]\nauth_file = ${include}.users\n`)
   assert.match(readFileSync(`${include}.users`, 'utf8'), /\n"shop" "old"\n"matriarch_pooler" "one"\n$/)
   assert.equal(statSync(`${include}.users`).mode & 0o777, 0o600)
   assert.deepEqual(await setUp('one', 'PgBouncer 1.24.1'), [])

@@ -19,8 +19,7 @@ export const PGBOUNCER_INI = '/etc/pgbouncer/pgbouncer.ini'
 export const COPY_SUFFIX = '.before-matriarch'
 
 export interface SetupRequest {
-  /** The path of `pgbouncer.ini`. */
-  readonly main: string
+  readonly iniPath: string
   /** The new content of `pgbouncer.ini`, for a PgBouncer that is not set up yet. It lacks the settings of `lookup`. */
   readonly text: string
   readonly pooler: PoolerConfig
@@ -36,63 +35,65 @@ export interface SetupRequest {
  * @throws before anything is written, if `pgbouncer.ini` is in use, or if PgBouncer could not start with the new one
  */
 export async function setUpPooler(
-  { main, text, pooler, primary, owner }: SetupRequest,
+  { iniPath, text, pooler, primary, owner }: SetupRequest,
   userOf = serviceUser,
   versionOf = installedVersion,
 ): Promise<readonly string[]> {
   const { include, lookup } = pooler
-  if (!existsSync(main)) throw new Error(`${main} does not exist: install PgBouncer`)
-  const originalBytes = await readFile(main)
-  const existingIni = await readIniFiles(main, include)
-  // `includesOurs`: `pgbouncer.ini` already includes the router's file. Otherwise it is replaced, which is allowed only if it is known to list no
-  // database.
-  if (!existingIni?.includesOurs && existingIni?.databases.length !== 0) {
+  if (!existsSync(iniPath)) throw new Error(`${iniPath} does not exist: install PgBouncer`)
+  const originalBytes = await readFile(iniPath)
+  const existingIni = await readIniFiles(iniPath, include)
+  // A file that is not set up yet is replaced, which is allowed only if it is known to list no database.
+  if (!existingIni?.includesRouterFile && existingIni?.databases.length !== 0) {
     const why = existingIni
       ? `has the database ${existingIni.databases[0]?.name}`
       : 'includes a file that cannot be read'
-    throw new Error(`${main} ${why}, and is not replaced. Edit it as "matriarch router print pgbouncer" shows`)
+    throw new Error(`${iniPath} ${why}, and is not replaced. Edit it as "matriarch router print pgbouncer" shows`)
   }
-  const user = existingIni.includesOurs ? null : await userOf(main)
+  const user = existingIni.includesRouterFile ? null : await userOf(iniPath)
   const obstacle = user && (await whyCannotStart(user, owner.uid, dirname(pooler.socket)))
   if (obstacle) throw new Error(`nothing was changed: PgBouncer runs as ${user.name}. ${obstacle} See docs/routing.md`)
-  const present = existingIni.includesOurs ? originalBytes.toString() : text
-  const settings = existingIni.includesOurs ? existingIni.authentication : new Map([['auth_file', AUTH_FILE]])
+  const baseText = existingIni.includesRouterFile ? originalBytes.toString() : text
+  const settings = existingIni.includesRouterFile ? existingIni.authentication : new Map([['auth_file', AUTH_FILE]])
   const copy = await readCopy(include)
   const authFile = copy?.source ?? settings.get('auth_file') ?? ''
   if (lookup && (!isAbsolute(authFile) || authFile === copyPath(include)))
     throw new Error(
-      `nothing was changed: pgbouncer.lookup needs an auth_file of yours with an absolute path in ${main}`,
+      `nothing was changed: pgbouncer.lookup needs an auth_file of yours with an absolute path in ${iniPath}`,
     )
-  const looksUp = lookup && !copy ? canLookUp(await versionOf()) : false
-  if (looksUp === null)
+  const usesAuthQuery = lookup && !copy ? canLookUp(await versionOf()) : false
+  if (usesAuthQuery === null)
     throw new Error('nothing was changed: "pgbouncer --version" gives no version, on which pgbouncer.lookup depends')
-  const withSecrets = looksUp ? withLookup(main, present, settings) : present
-  const amended = lookup && !looksUp ? withAuthFile(main, present, copyPath(include)) : withSecrets
+  const usesSecretsCopy = lookup && !usesAuthQuery
+  let newText = baseText
+  if (usesAuthQuery) newText = withLookup(iniPath, baseText, settings)
+  if (usesSecretsCopy) newText = withAuthFile(iniPath, baseText, copyPath(include))
   const written: string[] = []
   if (lookup && (await putLookupLine(authFile, lookup, owner))) written.push(authFile)
   const isNew = (await mkdir(dirname(include), { recursive: true })) !== undefined
   if (isNew) await chown(dirname(include), owner.uid, owner.gid)
-  if (lookup && !looksUp && !copy && (await putCopy(include, { secrets: '', source: authFile }, owner)))
+  if (usesSecretsCopy && !copy && (await putCopy(include, { secrets: '', source: authFile }, owner)))
     written.push(copyPath(include))
   if (!existsSync(include)) {
     await putFile(include, includeText(pooler, primary, []), 0o640, owner)
     written.push(include)
   }
-  const { mode, uid, gid } = await stat(main)
-  if (existingIni.includesOurs) {
-    if (amended === present) return written
-    await putFile(main, amended, mode & 0o777, { uid, gid })
-    return [...written, main]
+  const { mode, uid, gid } = await stat(iniPath)
+  if (existingIni.includesRouterFile) {
+    if (newText === baseText) return written
+    await putFile(iniPath, newText, mode & 0o777, { uid, gid })
+    return [...written, iniPath]
   }
-  const backupCopy = `${main}${COPY_SUFFIX}`
+  const backupCopy = `${iniPath}${COPY_SUFFIX}`
   await putFile(backupCopy, originalBytes, mode & 0o777, { uid, gid })
-  await putFile(main, amended, mode & 0o777, { uid, gid })
-  return [...written, backupCopy, main]
+  await putFile(iniPath, newText, mode & 0o777, { uid, gid })
+  return [...written, backupCopy, iniPath]
 }
 
-function withAuthFile(main: string, text: string, path: string): string {
+function withAuthFile(iniPath: string, text: string, path: string): string {
   const line = /^[ \t]*auth_file[ \t]*=.*/gm
-  if (text.search(line) < 0) throw new Error(`nothing was changed: pgbouncer.lookup needs auth_file in ${main} itself`)
+  if (text.search(line) < 0)
+    throw new Error(`nothing was changed: pgbouncer.lookup needs auth_file in ${iniPath} itself`)
   return text.replace(line, () => `auth_file = ${path}`)
 }
 
@@ -110,8 +111,8 @@ RestartSec=1
  * Makes systemd restart the packaged PgBouncer, which Debian's unit does not. The DBA's own drop-ins come later, and so win.
  * @returns the files that were written
  */
-export async function restartAfterCrash(main: string): Promise<readonly string[]> {
-  if (main !== PGBOUNCER_INI || !existsSync('/run/systemd/system') || existsSync(RESTART_FILE)) return []
+export async function restartAfterCrash(iniPath: string): Promise<readonly string[]> {
+  if (iniPath !== PGBOUNCER_INI || !existsSync('/run/systemd/system') || existsSync(RESTART_FILE)) return []
   if (process.getuid?.() !== 0) {
     process.stderr.write(`PgBouncer may stay down after a crash: run this as root, which writes ${RESTART_FILE}\n`)
     return []
@@ -137,8 +138,8 @@ const RELOAD_LIMIT_MS = 90_000
  * Asks systemd for the user of the packaged PgBouncer: Debian's package chooses `postgres`, and Red Hat's `pgbouncer`.
  * @returns `null` if that is unknown, as without systemd or for another `pgbouncer.ini`
  */
-async function serviceUser(main: string): Promise<ServiceUser | null> {
-  if (main !== PGBOUNCER_INI) return null
+async function serviceUser(iniPath: string): Promise<ServiceUser | null> {
+  if (iniPath !== PGBOUNCER_INI) return null
   const outputWords = async (program: string, ...args: readonly string[]): Promise<readonly string[]> => {
     const answer = await promisify(execFile)(program, args, { timeout: COMMAND_LIMIT_MS }).catch(() => null)
     return answer?.stdout.match(/\S+/g) ?? []

@@ -9,8 +9,8 @@ import type { Log } from '../../ports/log.ts'
 import { Notifier } from '../../ports/news.ts'
 import type { Reader } from '../core/readers.ts'
 import { isSameServer, type Purpose, type SessionFacts, serversFor, sessionVerdict } from '../core/sessions.ts'
-import { RetryingQueue } from '../insistence.ts'
 import { isServerFrozen } from '../members/probe.ts'
+import { RetryingQueue } from '../retrying-queue.ts'
 import { encrypt, readGreeting, readRequest, refusal, TlsRefusal } from './login.ts'
 
 /** An address at which the router itself accepts clients. */

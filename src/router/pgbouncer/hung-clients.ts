@@ -1,8 +1,11 @@
-// After a failover, PgBouncer keeps the connections to the lost primary that are in use, and their clients hang. This file ends them through the
+// PgBouncer keeps the connections to a lost server that are in use, and their clients hang. This file ends them through the
 // admin console: with KILL_CLIENT, or before PgBouncer 1.24 with temporary timeouts.
 
+import { lookup } from 'node:dns/promises'
+import { quoteIdentifier } from '../../cluster/text/sql.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { pollUntil } from '../../ports/clock.ts'
+import { type Reader } from '../core/readers.ts'
 import { isServerFrozen, refusesConnections } from '../members/probe.ts'
 import { type Console, type ConsoleRow, setting } from './console.ts'
 
@@ -32,7 +35,7 @@ type ServerFilter = (server: ConsoleRow) => boolean
  * @param isLost picks the rows of SHOW SERVERS that are concerned
  * @returns how many clients were disconnected
  */
-export async function cutConnections(console: Console, clock: Clock, isLost: ServerFilter): Promise<number> {
+export async function disconnectHungClients(console: Console, clock: Clock, isLost: ServerFilter): Promise<number> {
   const found = (await outdatedConnections(console, isLost)).length
   if (found === 0) return 0
   // From PgBouncer 1.24 on, clients have IDs and can be killed one by one.
@@ -46,6 +49,38 @@ export async function cutConnections(console: Console, clock: Clock, isLost: Ser
   for (const { id, ptr } of await console.ask('SHOW CLIENTS'))
     if (links.has(String(ptr))) await console.tryCommand(`KILL_CLIENT ${Number(id)}`)
   return links.size
+}
+
+/**
+ * Disconnects the clients that wait for a replica which no longer answers, because they would keep their places in the pool.
+ * @param isForReaders only these databases are touched
+ * @returns how many clients waited for that replica
+ */
+export async function disconnectReplicaClients(
+  console: Console,
+  { host, port }: Reader,
+  isForReaders: (database: string) => boolean,
+): Promise<number> {
+  const addresses = (await lookup(host, { all: true })).map(({ address }) => address)
+  const servers = (await console.ask('SHOW SERVERS')).filter(
+    (row) => addresses.includes(String(row['addr'])) && Number(row['port']) === port,
+  )
+  const links = new Set(servers.filter(({ database }) => isForReaders(String(database))).map(({ link }) => link))
+  const clients = (await console.ask('SHOW CLIENTS')).filter(({ ptr }) => links.has(ptr))
+  const databases = new Set<string>()
+  for (const { id, database } of clients) {
+    if (id === undefined || id === null) databases.add(quoteIdentifier(String(database)))
+    else await console.tryCommand(`KILL_CLIENT ${Number(id)}`)
+  }
+  // Before PgBouncer 1.24 only a whole database can be disconnected, and KILL leaves it paused.
+  for (const database of databases) {
+    try {
+      await console.ask(`KILL ${database}`)
+    } finally {
+      await console.tryCommand(`RESUME ${database}`)
+    }
+  }
+  return clients.length
 }
 
 /**
@@ -101,5 +136,5 @@ async function hasLongWait(console: Console): Promise<boolean> {
 /** Lists the server connections that serve a client, but lead to a server that the configuration no longer names. */
 async function outdatedConnections(console: Console, isLost: ServerFilter): Promise<readonly ConsoleRow[]> {
   const servers = (await console.ask('SHOW SERVERS')).filter(isLost)
-  return servers.filter(({ close_needed: isOld, link }) => Number(isOld) === 1 && link !== '' && link !== null)
+  return servers.filter(({ close_needed, link }) => Number(close_needed) === 1 && link !== '' && link !== null)
 }
