@@ -4,6 +4,11 @@ import { isTruthy, parseInteger, textForm, textItems } from '../cluster/text/val
 import type { Problem } from '../config/types.ts'
 import type { TlsClientFiles } from '../http/tls.ts'
 
+/** The parsed section of a DCS in the configuration. */
+export type ParsedSection<Options> =
+  | { readonly kind: 'options'; readonly options: Options }
+  | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
+
 export interface ParsedUrl {
   readonly endpoint: string
   readonly protocol: 'http' | 'https'

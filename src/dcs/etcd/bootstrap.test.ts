@@ -3,12 +3,12 @@ import type { SrvRecord } from 'node:dns'
 import { test } from 'node:test'
 import { expiredLimitsMs } from '../../../test/support/clocks.ts'
 import { budget, LogBook, systemClock } from '../../../test/support/real.ts'
+import { read } from '../../cluster/text/schema.ts'
 import { later } from '../../cluster/time.ts'
 import { NameCache } from '../../http/lookup.ts'
 import { type BootstrapDeps, bootstrapEndpoints } from './bootstrap.ts'
 import { EtcdMember, withoutDowngrade } from './members.ts'
 import type { EndpointSource } from './options.ts'
-import { read } from '../../cluster/text/schema.ts'
 
 const NOWHERE: EndpointSource = { srv: null, srvSuffix: null, urls: [], host: null }
 

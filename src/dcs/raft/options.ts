@@ -4,7 +4,7 @@ import { isTruthy, parseBool, textForm } from '../../cluster/text/values.ts'
 import { isPublishedPassword } from '../../config/published-passwords.ts'
 import type { Problem } from '../../config/types.ts'
 import type { TlsPaths } from '../../raft/transport/tls-files.ts'
-import { type ParsedSection } from '../tree/store.ts'
+import { type ParsedSection } from '../section-reader.ts'
 
 /** The parsed section `raft` (spec dcs.md 3.8, configuration.md 3.8). */
 export interface RaftOptions {

@@ -4,7 +4,6 @@
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { MemberProblems } from '../../cluster/reports/member-problem.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { type Problem } from '../../config/types.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { Dcs, DcsTiming, StoreOutcome } from '../../ports/dcs.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
@@ -17,11 +16,6 @@ import type { RaftHost } from '../../ports/raft-host.ts'
  * `client`: the command-line tool; no lease, no watch, each read asks the store for its latest state.
  */
 export type StoreMode = 'member' | 'client'
-
-/** The parsed section of a DCS in the configuration. */
-export type ParsedSection<Options> =
-  | { readonly kind: 'options'; readonly options: Options }
-  | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
 
 export type StartOutcome =
   /** `undo` takes back what the start itself has changed in the DCS, for an agent that must not go on. */

@@ -4,7 +4,7 @@ import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts
 import { isTruthy, parseBool, parseInteger, textForm, textItems } from '../../cluster/text/values.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
 import { SectionReader } from '../section-reader.ts'
-import { type ParsedSection } from '../tree/store.ts'
+import { type ParsedSection } from '../section-reader.ts'
 import type { AclEntry } from './wire/protocol.ts'
 
 export interface ServerAddress {
