@@ -6,9 +6,9 @@ import { createEtcd2 } from './etcd2/index.ts'
 import { createEtcd3 } from './etcd3/index.ts'
 import { createKubernetes, parseKubernetesOptions } from './kubernetes/index.ts'
 import { createRaft, parseRaftOptions } from './raft/index.ts'
+import { type ParsedSection } from './section-reader.ts'
 import type { Store, StoreDeps, StoreIdentity } from './tree/store.ts'
 import { createZooKeeper, parseZooKeeperOptions } from './zookeeper/index.ts'
-import { type ParsedSection } from './section-reader.ts'
 
 export type SelectOutcome =
   | { readonly kind: 'store'; readonly store: Store }

@@ -1,8 +1,7 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
-import { SectionReader } from '../section-reader.ts'
-import { type ParsedSection } from '../section-reader.ts'
+import { type ParsedSection, SectionReader } from '../section-reader.ts'
 
 /** The parsed section `consul` (spec dcs.md 3.4). */
 export interface ConsulOptions {

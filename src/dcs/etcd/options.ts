@@ -2,8 +2,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy } from '../../cluster/text/values.ts'
 import type { Credentials } from '../../config/types.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
-import { type HostAddress, SectionReader } from '../section-reader.ts'
-import { type ParsedSection } from '../section-reader.ts'
+import { type HostAddress, type ParsedSection, SectionReader } from '../section-reader.ts'
 
 /** Where to find etcd (spec dcs.md 3.1). The fields are tried in their order, and the first one that yields a server is used. */
 export interface EndpointSource {

@@ -1,7 +1,6 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, parseBool, parseInteger, textForm, textItems } from '../../cluster/text/values.ts'
-import { SectionReader } from '../section-reader.ts'
-import { type ParsedSection } from '../section-reader.ts'
+import { type ParsedSection, SectionReader } from '../section-reader.ts'
 
 export type Labels = Readonly<Record<string, string>>
 

@@ -3,7 +3,8 @@ import { type ClusterView, KEYS } from '../../cluster/keys/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import { DONE, type ElectionBasis, expectedKeyVersions, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
-import { checkedWrite, conditionHolds, splitConditions, unchangedSince } from './conditions.ts'
+import { conditionHolds, splitConditions, unchangedSince } from './conditions.ts'
+import { checkedWrite } from './refusal.ts'
 import type { Condition, ExtraWrite, Tree, Write, WriteOutcome } from './tree.ts'
 
 const LEADER = KEYS.leader

@@ -24,9 +24,10 @@ import {
   type SyncWrite,
 } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
-import { checkedWrite, splitConditions, unchangedSince } from './conditions.ts'
+import { splitConditions, unchangedSince } from './conditions.ts'
 import { LeaderKey } from './leader-key.ts'
 import { NameClaim } from './name-claim.ts'
+import { checkedWrite } from './refusal.ts'
 import { sameContent } from './same-content.ts'
 import type { StartOutcome, Store, StoreIdentity } from './store.ts'
 import { ALWAYS, type Condition, type Keys, type Tree, type Write, type WriteOutcome } from './tree.ts'

@@ -3,8 +3,7 @@ import { isPort } from '../../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, parseBool, parseInteger, textForm, textItems } from '../../cluster/text/values.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
-import { SectionReader } from '../section-reader.ts'
-import { type ParsedSection } from '../section-reader.ts'
+import { type ParsedSection, SectionReader } from '../section-reader.ts'
 import type { AclEntry } from './wire/protocol.ts'
 
 export interface ServerAddress {
