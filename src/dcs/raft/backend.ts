@@ -2,12 +2,13 @@
  * The DCS adapter for the built-in Raft reaches the group in one of two ways. An agent runs a member of the group itself, and has a local copy of the
  * keys (`MemberBackend`). A tool such as `matriarchctl` asks the members over the network (`ClientBackend`).
  */
-import { later } from '../../cluster/time.ts'
-import type { Budget } from '../../ports/clock.ts'
+
+import { withBudget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import { RaftClient } from '../../raft/client/client.ts'
 import type { KeyValue } from '../../raft/kv/history.ts'
 import type { KeyAccess } from '../../raft/node/access.ts'
+import { type MemberAccess } from '../../raft/node/member-access.ts'
 import { RaftNode } from '../../raft/node/node.ts'
 import type { NodeDeps } from '../../raft/node/options.ts'
 import { replacedGroups } from '../../raft/replica/refounding.ts'
@@ -17,13 +18,11 @@ import { START_PAUSE_MS, type StartOutcome, type StoreDeps } from '../tree/store
 import type { RaftOptions } from './options.ts'
 
 /** The copy of the keys that a member has. */
-export interface LocalKeys extends Pick<RaftNode, 'isLogWriteSlow' | 'readDespiteSlowDisk'> {
+export interface LocalKeys extends Pick<MemberAccess, 'isLogWriteSlow' | 'readDespiteSlowDisk' | 'whenCurrent'> {
   /** The index of the last log entry in the copy. */
   readonly index: number
   get(key: string): KeyValue | null
   withPrefix(prefix: string): readonly KeyValue[]
-  /** @returns `null` once the copy has every commit from before this call; else why that could not be confirmed */
-  whenCurrent(budget: Budget): Promise<string | null>
   onChange(listener: ChangeListener): () => void
   /** Calls back when there is a Raft leader after there was none. */
   onLeaderRegained(listener: () => void): () => void
@@ -58,15 +57,14 @@ export class MemberBackend implements Backend {
   }
 
   get access(): KeyAccess {
-    return this.node
+    return this.node.access
   }
 
   get group(): RaftGroup | null {
     if (!this.#node) return null
-    // `arrival` says whether this member has joined the group, or else why it still waits.
-    const { membership, joinProgress: arrival } = this.#node
+    const { membership, joinProgress } = this.#node
     const configured = [...new Set([membership.self, ...this.#options.partners])]
-    return { ...membership, configured, ...(arrival.kind === 'arrived' ? {} : { waiting: arrival.wait }) }
+    return { ...membership, configured, ...(joinProgress.kind === 'arrived' ? {} : { waiting: joinProgress.wait }) }
   }
 
   get local(): LocalKeys {
@@ -84,7 +82,7 @@ export class MemberBackend implements Backend {
         onOutsiders: (addresses) => this.#reportOutsiders(addresses),
         // With a Raft log that is only slow, a member can keep a lock that it has. With one that fails, it cannot.
         onStorage: (problem) => {
-          const isOnlySlow = this.#node?.isLogWriteSlow ?? false
+          const isOnlySlow = this.#node?.access.isLogWriteSlow ?? false
           this.#deps.problems?.report('raft_storage', problem ? { error: problem, isOnlySlow } : null)
         },
       },
@@ -93,14 +91,14 @@ export class MemberBackend implements Backend {
     const { node } = started
     this.#node = node
     for (let waitedMs = 0; ; waitedMs += PAUSE_MS) {
-      const { joinProgress: arrival, failure } = node
+      const { joinProgress, failure } = node
       if (failure !== null) return { kind: 'fatal', text: failure }
-      if (arrival.kind === 'arrived') return { kind: 'ready', undo: () => this.#leaveAfterRefusedStart(node) }
+      if (joinProgress.kind === 'arrived') return { kind: 'ready', undo: () => this.#leaveAfterRefusedStart(node) }
       // The wait is logged after a second, and then once a minute.
       if (waitedMs === START_PAUSE_MS || (waitedMs > 0 && waitedMs % LOG_AGAIN_MS === 0))
-        log.info(`The Raft group is not available yet: ${arrival.reason}`)
+        log.info(`The Raft group is not available yet: ${joinProgress.reason}`)
       await clock.sleep(PAUSE_MS, signal)
-      if (signal.aborted) return { kind: 'stopped', reason: arrival.reason }
+      if (signal.aborted) return { kind: 'stopped', reason: joinProgress.reason }
     }
   }
 
@@ -121,12 +119,10 @@ export class MemberBackend implements Backend {
    */
   async #leaveAfterRefusedStart(node: RaftNode): Promise<void> {
     // A founder of the group, or a member that belonged to it before this start, stays.
-    if (!node.hasJoined) return
-    const { clock } = this.#deps
-    const deadline = later(clock.now(), LEAVE_MS)
-    const time = clock.deadline(deadline)
-    const problem = await node.leave({ deadline, signal: time.signal })
-    time.done()
+    if (!node.hasAskedToJoin) return
+    const problem = await withBudget(this.#deps.clock, LEAVE_MS, new AbortController().signal, (budget) =>
+      node.leave(budget),
+    )
     if (problem === null) this.#deps.log.info('raft: this member has left the group again, for its start was refused')
     else
       this.#deps.log.warning(
@@ -150,12 +146,12 @@ export function localKeys(node: RaftNode): LocalKeys {
       return node.replica.kvs.index
     },
     get isLogWriteSlow() {
-      return node.isLogWriteSlow
+      return node.access.isLogWriteSlow
     },
-    readDespiteSlowDisk: (prefix, budget) => node.readDespiteSlowDisk(prefix, budget),
+    readDespiteSlowDisk: (prefix, budget) => node.access.readDespiteSlowDisk(prefix, budget),
     get: (key) => node.replica.kvs.get(key),
     withPrefix: (prefix) => node.replica.kvs.withPrefix(prefix),
-    whenCurrent: (budget) => node.whenCurrent(budget),
+    whenCurrent: (budget) => node.access.whenCurrent(budget),
     onChange: (listener) => node.onChange(listener),
     onLeaderRegained: (listener) =>
       node.onLeader((leader) => {
@@ -194,10 +190,9 @@ export class ClientBackend implements Backend {
     this.#client = client
     let previousReason: string | null = null
     for (;;) {
-      const deadline = later(clock.now(), START_PAUSE_MS)
-      const time = clock.deadline(deadline, signal)
-      const asked = await client.ask({ do: 'membership' }, { deadline, signal: time.signal })
-      time.done()
+      const asked = await withBudget(clock, START_PAUSE_MS, signal, (budget) =>
+        client.ask({ do: 'membership' }, budget),
+      )
       if (asked.kind === 'answer') return { kind: 'ready' }
       if (signal.aborted) return { kind: 'stopped', reason: previousReason ?? asked.reason }
       previousReason = asked.reason

@@ -22,7 +22,7 @@ const PASSWORD = 'only for tests'
 
 /** Returns a backend that uses `node` without starting or closing it, so that several members of a test can share the node. */
 function shared(node: RaftNode): Backend {
-  return { start: async () => ({ kind: 'ready' }), access: node, local: localKeys(node), close: async () => {} }
+  return { start: async () => ({ kind: 'ready' }), access: node.access, local: localKeys(node), close: async () => {} }
 }
 
 describe('raft', () => {
@@ -41,11 +41,11 @@ describe('raft', () => {
       assert.equal(started.kind, 'started', JSON.stringify(started))
       if (started.kind === 'started') nodes.push(started.node)
     }
-    for (let i = 0; i < 200 && !nodes.every(({ joinProgress: arrival }) => arrival.kind === 'arrived'); i += 1) {
+    for (let i = 0; i < 200 && !nodes.every(({ joinProgress }) => joinProgress.kind === 'arrived'); i += 1) {
       await systemClock.sleep(50, budget(1000).signal)
     }
     assert.deepEqual(
-      nodes.map(({ joinProgress: arrival }) => arrival.kind),
+      nodes.map(({ joinProgress }) => joinProgress.kind),
       ['arrived', 'arrived', 'arrived'],
       deps.log.lines.join('\n'),
     )

@@ -1,8 +1,9 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
+import { elapsedMs } from '../../cluster/time.ts'
 import type { Budget } from '../../ports/clock.ts'
+import { withBudget } from '../../ports/clock.ts'
 import type { Command } from '../kv/command.ts'
 import type { KeyAccess, ReadOutcome, SubmitOutcome } from '../node/access.ts'
-import { atMost } from '../node/limits.ts'
 import type { NodeDeps } from '../node/options.ts'
 import { type HostRequest, parseReadAnswer, parseSubmitAnswer, printRequest, type Request } from '../node/requests.ts'
 import { stretchPassword } from '../transport/keys.ts'
@@ -33,12 +34,12 @@ export class RaftClient implements KeyAccess {
   /** The index of the address that is tried first. */
   #preferred = 0
 
-  private constructor(options: ClientOptions, deps: NodeDeps, trust: RaftCredentials) {
+  private constructor(options: ClientOptions, deps: NodeDeps, credentials: RaftCredentials) {
     this.#addresses = options.addresses
     this.#deps = deps
     this.#mesh = new Mesh({
       self: { kind: 'client' },
-      ...trust,
+      ...credentials,
       clock: deps.clock,
       log: deps.log,
       onMessage: () => {},
@@ -52,34 +53,27 @@ export class RaftClient implements KeyAccess {
     return new RaftClient(options, deps, { secret, tls: options.tls ?? null })
   }
 
-  /**
-   * Sends a command, and tries the other members until one gives a result or the budget ends. `hops: 1` lets a follower forward it to the Raft
-   * leader.
-   */
-  async submit(command: Command, budget: Budget): Promise<SubmitOutcome> {
-    let reason = 'no time left'
-    while (this.#mayTry(budget)) {
-      const asked = await this.ask({ do: 'submit', command, hops: 1 }, budget)
-      if (asked.kind === 'answer') {
-        const answer = parseSubmitAnswer(asked.body)
-        if (answer.kind === 'result') return answer
-        reason = answer.reason
-      } else reason = asked.reason
-      this.#preferNextMember()
-      await this.#deps.clock.sleep(RETRY_PAUSE_MS, budget.signal)
-    }
-    return { kind: 'unknown', reason: `raft: ${reason}` }
+  submit(command: Command, budget: Budget): Promise<SubmitOutcome> {
+    return this.#askUntilKnown({ do: 'submit', command, hops: 1 }, parseSubmitAnswer, budget)
   }
 
-  async read(prefix: string, budget: Budget): Promise<ReadOutcome> {
+  read(prefix: string, budget: Budget): Promise<ReadOutcome> {
+    return this.#askUntilKnown({ do: 'read', prefix }, parseReadAnswer, budget)
+  }
+
+  /** Tries the members in turn until one gives a result or the budget ends. */
+  async #askUntilKnown<T extends SubmitOutcome | ReadOutcome>(
+    request: Request,
+    parse: (body: JsonObject) => T,
+    budget: Budget,
+  ): Promise<T | { readonly kind: 'unknown'; readonly reason: string }> {
     let reason = 'no time left'
     while (this.#mayTry(budget)) {
-      const asked = await this.ask({ do: 'read', prefix }, budget)
+      const asked = await this.ask(request, budget)
       if (asked.kind === 'answer') {
-        const keys = parseReadAnswer(asked.body)
-        if (keys) return { kind: 'keys', keys }
-        const { failed } = asked.body
-        reason = typeof failed === 'string' ? failed : 'the answer cannot be understood'
+        const outcome = parse(asked.body)
+        if (outcome.kind !== 'unknown') return outcome
+        reason = outcome.reason
       } else reason = asked.reason
       this.#preferNextMember()
       await this.#deps.clock.sleep(RETRY_PAUSE_MS, budget.signal)
@@ -103,10 +97,10 @@ export class RaftClient implements KeyAccess {
   /** Asks the member at `address` once, for at most `ATTEMPT_MS`. The outcome `nobody` means that no answer came. */
   async askAt(address: string, request: Request | HostRequest, budget: Budget): Promise<AskOutcome> {
     const { clock } = this.#deps
-    const limited = atMost(clock, budget, ATTEMPT_MS)
-    const time = clock.deadline(limited.deadline, budget.signal)
-    const outcome = await this.#mesh.call(address, printRequest(request), { ...limited, signal: time.signal })
-    time.done()
+    const limitMs = Math.min(ATTEMPT_MS, elapsedMs(clock.now(), budget.deadline))
+    const outcome = await withBudget(clock, limitMs, budget.signal, (limited) =>
+      this.#mesh.call(address, printRequest(request), limited),
+    )
     return outcome.kind === 'answer' ? outcome : { ...outcome, kind: 'nobody' }
   }
 

@@ -22,7 +22,7 @@ import {
 } from './state.ts'
 import type { Body, Message, NodeId } from './types.ts'
 
-/** Begins a pre-vote, and the real vote if that is won. `mayCampaign` is false for a member that is known not to be a voter. */
+/** Begins a pre-vote, and the real vote if that is won. */
 export function preCampaign(state: State): void {
   // A learner holds no election, but must not go on reporting a leader that is silent.
   if (state.log.membership.learners.includes(state.options.id)) becomeFollower(state)
@@ -39,7 +39,6 @@ export function preCampaign(state: State): void {
 export function campaign(state: State, transfer: boolean): void {
   if (!mayCampaign(state)) return
   const { lastIndex, lastTerm } = state.log
-  // `termsToSkip` lets a candidate pass over terms that may have been won before.
   const term = state.hardState.term + 1 + (state.options.termsToSkip?.() ?? 0)
   becomeFollower(state, term)
   state.role = 'candidate'
@@ -100,8 +99,7 @@ export function onPreVoteAnswer(state: State, message: Message<'pre-vote-answer'
 
 export function onVote(state: State, message: Message<'vote'>): void {
   const { from, term, body } = message
-  // A candidate with a later term is ignored while a leader is alive, unless that leader has handed over to it. `acceptMessageTerm` adopts a later
-  // term, and is false for a message of an earlier one.
+  // A candidate with a later term is ignored while a leader is alive, unless that leader has handed over to it.
   const wouldDepose = term > state.hardState.term && hasLiveLeader(state) && !body.transfer
   if (wouldDepose || !acceptMessageTerm(state, message)) return
   // A member that has voted in this term, or knows its leader, supports no other candidate.

@@ -28,6 +28,10 @@ export function applyMembershipChange(current: Membership, change: MembershipCha
   }
 }
 
+export function memberIds({ voters, learners }: Membership): NodeId[] {
+  return [...voters, ...learners]
+}
+
 export function isMember({ voters, learners }: Membership, id: NodeId): boolean {
   return voters.includes(id) || learners.includes(id)
 }

@@ -95,7 +95,6 @@ export class Raft {
    */
   tick(isWriting = false): readonly Message[] {
     const state = this.#state
-    // `syncTicks` measures how long the current disk write has taken.
     if (isWriting) state.syncTicks += 1
     passTick(state)
     return takeHeartbeatAnswers(state)

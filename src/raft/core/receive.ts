@@ -1,7 +1,4 @@
-/**
- * Dispatches each incoming Raft message to the receiver for its kind. The receiver also handles the sender's term, mostly with `acceptMessageTerm`, which
- * adopts a later term and returns `false` for an outdated one. A `FollowerFeed` is the leader's replication state for one follower.
- */
+// Dispatches each incoming Raft message to the receiver for its kind, which also handles the sender's term.
 import { campaign, onPreVote, onPreVoteAnswer, onVote, onVoteAnswer } from './election.ts'
 import type { FollowerFeed } from './feed.ts'
 import { onAppend, onHeartbeat, onSnapshot } from './following.ts'

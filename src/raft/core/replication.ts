@@ -1,9 +1,6 @@
-/*
- * The Raft leader's side of log replication. One event sends a follower at most one append, so a long backlog flows at the pace of its answers. A
- * `FollowerFeed` is the leader's record of one follower's progress, and its `match` is the last index that the follower has acknowledged.
- */
+// The Raft leader's side of log replication. One event sends a follower at most one append, so a long backlog flows at the pace of its answers.
 import { FollowerFeed } from './feed.ts'
-import { reachedByMajority } from './membership.ts'
+import { memberIds, reachedByMajority } from './membership.ts'
 import { confirmReads } from './reads.ts'
 import { becomeFollower, isVoter, type State, send } from './state.ts'
 import type { EntryBody, Message, NodeId } from './types.ts'
@@ -16,7 +13,7 @@ export function appendAndReplicate(state: State, body: EntryBody): number {
   const { log, options, followers } = state
   const index = log.lastIndex + 1
   log.append({ index, term: state.hardState.term, body })
-  const others = [...log.membership.voters, ...log.membership.learners].filter((id) => id !== options.id)
+  const others = memberIds(log.membership).filter((id) => id !== options.id)
   state.followers = new Map(others.map((id) => [id, followers.get(id) ?? new FollowerFeed(log, options, index - 1)]))
   for (const id of others) sendNextAppend(state, id, false)
   return index

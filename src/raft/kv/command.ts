@@ -59,13 +59,17 @@ const Change = s.lazy(() =>
   }),
 )
 
-export type Result =
-  | { readonly kind: 'opened'; readonly session: number }
-  /** `branch` is the index of the branch that ran, or `null` if none matched. Every key that it put has `version`. */
-  | { readonly kind: 'carried-out'; readonly branch: number | null; readonly version: number }
-  /** Nothing was done, because the session is unknown or the result of this request is no longer kept. */
-  | { readonly kind: 'no-session' }
-  | { readonly kind: 'expired' }
+export type Result = s.Output<typeof Result>
+export const Result = s.lazy(() =>
+  s.tagged('kind', {
+    opened: { session: s.number },
+    /** `branch` is the index of the branch that ran, or `null` if none matched. Every key that it put has `version`. */
+    'carried-out': { branch: v.nullable(s.number), version: s.number },
+    /** Nothing was done, because the session is unknown or the result of this request is no longer kept. */
+    'no-session': {},
+    expired: {},
+  }),
+)
 
 export function printCommand(command: Command): string {
   return JSON.stringify(command)

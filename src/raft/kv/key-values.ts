@@ -93,9 +93,7 @@ export class KeyValues {
         return { kind: 'expired' }
       case 'transaction': {
         const { session, request, answeredBelow } = command
-        // A request that was applied before gets its earlier result again. `unknown` means that its session does not exist. The client has the
-        // answers to all requests below `answeredBelow`, so their results may be forgotten.
-        const earlier = this.#sessions.find(session, request)
+        const earlier = this.#sessions.earlierResult(session, request)
         if (earlier === 'unknown') return { kind: 'no-session' }
         if (earlier !== 'new') return earlier
         const result = this.#transact(index, session, command.transaction)
@@ -134,7 +132,6 @@ export class KeyValues {
           lease: change.lease,
         })
         return
-      // This moves the key to another lease, and changes neither its value nor its version.
       case 'bind': {
         const present = this.#keys.get(change.key)
         if (present) this.#keys.set(change.key, { ...present, lease: change.lease })

@@ -26,8 +26,8 @@ export type SessionsSnapshot = readonly (readonly [
 export class Sessions {
   readonly #sessions = new Map<number, Session>()
 
-  constructor(image: SessionsSnapshot = []) {
-    for (const [id, lastUse, keptFrom, results] of image) {
+  constructor(snapshot: SessionsSnapshot = []) {
+    for (const [id, lastUse, keptFrom, results] of snapshot) {
       this.#sessions.set(id, { lastUse, keptFrom, results: new Map(results) })
     }
   }
@@ -42,7 +42,7 @@ export class Sessions {
   }
 
   /** @returns the earlier result if the request was carried out before, or `unknown` if it must not be carried out */
-  find(id: number, request: number): Result | 'new' | 'unknown' {
+  earlierResult(id: number, request: number): Result | 'new' | 'unknown' {
     const session = this.#sessions.get(id)
     if (!session) return 'unknown'
     return session.results.get(request) ?? (request < session.keptFrom ? 'unknown' : 'new')

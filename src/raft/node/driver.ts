@@ -23,8 +23,8 @@ export interface DriverDeps {
 /** A write that lacks disk space or memory is retried at this interval, and one in `FULL_LOG_EVERY` attempts is logged. */
 const FULL_PAUSE_MS = 1000
 const FULL_LOG_EVERY = 30
-/** A write is late after this many ticks, and is reported as hung after `HUNG_MS`. */
-const LATE_TICKS = 3
+/** A write is slow after this many ticks, and is reported as hung after `HUNG_MS`. */
+const SLOW_TICKS = 3
 const HUNG_MS = 10_000
 const HUNG_TICKS = HUNG_MS / TIMING.tickMs
 /**
@@ -44,7 +44,7 @@ export class Driver {
   #isWorking = false
   #isWriteRefused = false
   #ticksOfRunningWrite = 0
-  #late = new AbortController()
+  #slowWrite = new AbortController()
   #failure: string | null = null
   #leader: NodeId | null = null
   #ticking: Promise<void> | null = null
@@ -81,12 +81,9 @@ export class Driver {
     return this.#failure
   }
 
-  /**
-   * This aborts when a write to the log is late, because this member's copy of the keys stands still until that write ends. After the write, a new
-   * signal takes its place.
-   */
-  get late(): AbortSignal {
-    return this.#late.signal
+  /** Aborts while a slow write to the log holds back this member's copy of the keys. After the write, a new signal takes its place. */
+  get slowWrite(): AbortSignal {
+    return this.#slowWrite.signal
   }
 
   start(): void {
@@ -141,10 +138,10 @@ export class Driver {
     }
   }
 
-  /** Counts one tick of the running write, and reports the write when it becomes late, and again when it counts as hung. */
+  /** Counts one tick of the running write, and reports the write when it becomes slow, and again when it counts as hung. */
   #timeWrite(): void {
     this.#ticksOfRunningWrite += 1
-    if (this.#ticksOfRunningWrite === LATE_TICKS) this.#late.abort()
+    if (this.#ticksOfRunningWrite === SLOW_TICKS) this.#slowWrite.abort()
     if (this.#ticksOfRunningWrite !== HUNG_TICKS) return
     const text = `a write has hung for more than ${HUNG_MS / 1000} s. Check the disk of raft.data_dir`
     this.#deps.log.error(`raft: ${text}`)
@@ -153,7 +150,7 @@ export class Driver {
 
   #endWrite(): void {
     if (this.#ticksOfRunningWrite >= HUNG_TICKS) this.#deps.onStorage?.(null)
-    if (this.late.aborted) this.#late = new AbortController()
+    if (this.slowWrite.aborted) this.#slowWrite = new AbortController()
     this.#ticksOfRunningWrite = 0
   }
 

@@ -96,5 +96,5 @@ test('a member that was down while another joined makes a majority with it', asy
   await stop(a, b)
   const returned = await start(c)
   await until('it follows the newcomer', LIMIT_MS, () => returned.joinProgress.kind === 'arrived')
-  assert.equal(await returned.whenCurrent(budget(LIMIT_MS)), null)
+  assert.equal(await returned.access.whenCurrent(budget(LIMIT_MS)), null)
 })

@@ -2,15 +2,15 @@
 // for one cluster would mean two leader locks, so in doubt it waits and reports why. "Partners" are the addresses in `raft.partner_addrs`.
 
 import type { Budget, Clock } from '../../ports/clock.ts'
+import { withBudget } from '../../ports/clock.ts'
 import type { RaftWait } from '../../ports/insight.ts'
 import type { Log } from '../../ports/log.ts'
-import { majority } from '../core/membership.ts'
+import { majority, memberIds } from '../core/membership.ts'
 import type { NodeId } from '../core/types.ts'
 import { foundingSnapshotData } from '../replica/group.ts'
 import { addressOf, isSeated, mayVote } from '../replica/identity.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
-import { withinMs } from './limits.ts'
 import { folderName } from './options.ts'
 import { areOfDifferentGroups } from './outsiders.ts'
 import { type MembershipReport, membershipReport, parseMembershipReport, type Request } from './requests.ts'
@@ -29,7 +29,7 @@ interface JoiningDeps {
   readonly foundingRefusal: () => string | null
   readonly driver: Driver
   /** Says why this member is excluded: `matriarchctl recover` has replaced its group with one that leaves it out. Otherwise it returns `null`. */
-  readonly dismissal: () => string | null
+  readonly whyExcluded: () => string | null
   /** Returns a signal that aborts at the next change of the leader, and when this member stops. */
   readonly leaderChange: () => AbortSignal
   readonly clock: Clock
@@ -81,7 +81,7 @@ export class Joining {
     this.#deps = deps
   }
 
-  get arrival(): JoinProgress {
+  get progress(): JoinProgress {
     return this.#progress
   }
 
@@ -97,11 +97,8 @@ export class Joining {
     return this.#hasEverJoined
   }
 
-  /**
-   * Whether this member is a newcomer: it has asked a group for admission since its start, whatever the answer. Unlike `hasEverJoined`, it is false
-   * for a founder, and for a member that already belonged.
-   */
-  get hasJoined(): boolean {
+  /** Since its start, whatever the answer. It is false for a founder, and for a member that already belonged. */
+  get hasAskedToJoin(): boolean {
     return this.#hasAskedToJoin
   }
 
@@ -127,15 +124,14 @@ export class Joining {
   async #round(round: number, signal: AbortSignal): Promise<RaftWait | null> {
     const { driver, id } = this.#deps
     const { raft } = driver.replica
-    const { voters, learners } = raft.log.membership
-    const knowsNoMembers = voters.length + learners.length === 0
+    const knowsNoMembers = memberIds(raft.log.membership).length === 0
     const hasSeat = isSeated(raft.log.membership, id)
-    const dismissal = this.#deps.dismissal()
-    if (dismissal !== null) {
+    const whyExcluded = this.#deps.whyExcluded()
+    if (whyExcluded !== null) {
       // This member stays out, but still contacts the others now and then. That tells the group which has replaced its group that it is running
       // again.
       if (round % ROUNDS_BEFORE_ASKING === 0) await this.#askMemberships(signal)
-      return { because: dismissal }
+      return { because: whyExcluded }
     }
     if (hasSeat && raft.leader !== null) return null
     if (driver.failure !== null) return { because: driver.failure }
@@ -160,7 +156,7 @@ export class Joining {
   async diagnoseMissingLeader(signal: AbortSignal): Promise<void> {
     const { id, log } = this.#deps
     const answers = await this.#askMemberships(signal)
-    const reason = this.#deps.dismissal() ?? whyNoLeaderIsHeard(id, answers)
+    const reason = this.#deps.whyExcluded() ?? whyNoLeaderIsHeard(id, answers)
     if (reason !== null && reason !== this.#leaderlessCause) log.warning(reason)
     this.#leaderlessCause = reason
   }
@@ -174,19 +170,19 @@ export class Joining {
   /** @returns one report for each other member, even if several configured addresses lead to it */
   async #askMemberships(signal: AbortSignal): Promise<Answers> {
     const { clock, call, id, driver, partners } = this.#deps
-    const { voters, learners } = driver.replica.raft.log.membership
-    const addresses = new Set([...partners, ...[...voters, ...learners].map(addressOf)])
+    const addresses = new Set([...partners, ...memberIds(driver.replica.raft.log.membership).map(addressOf)])
     addresses.delete(addressOf(id))
-    const time = withinMs(clock, ANSWER_MS, signal)
     const refusals: string[] = []
-    const asked = [...addresses].map(async (address) => {
-      const outcome = await call(address, { do: 'membership', asker: membershipReport(driver.replica) }, time.budget)
+    const ask = async (address: string, budget: Budget) => {
+      const outcome = await call(address, { do: 'membership', asker: membershipReport(driver.replica) }, budget)
       if (outcome.kind !== 'answer' && outcome.cause === 'refused') refusals.push(outcome.reason)
       const report = outcome.kind === 'answer' ? parseMembershipReport(outcome.body) : null
       return report && { address, report }
-    })
-    const answers = (await Promise.all(asked)).filter((answer) => answer !== null)
-    time.done()
+    }
+    const asked = await withBudget(clock, ANSWER_MS, signal, (budget) =>
+      Promise.all([...addresses].map((address) => ask(address, budget))),
+    )
+    const answers = asked.filter((answer) => answer !== null)
     const isSelf = ({ report }: { readonly report: MembershipReport }): boolean =>
       addressOf(report.id) === addressOf(id)
     this.#addressesOfSelf = answers.filter(isSelf).map(({ address }) => address)
@@ -194,7 +190,7 @@ export class Joining {
     const all = [...new Map(others.map((report) => [addressOf(report.id), report])).values()]
     const own = membershipReport(driver.replica)
     const foreign = all.filter((report) => areOfDifferentGroups(own, report))
-    this.#reportedMembers = all.flatMap((report) => [...report.voters, ...report.learners])
+    this.#reportedMembers = all.flatMap(memberIds)
     return { reports: all.filter((report) => !foreign.includes(report)), foreign, refusal: refusals.sort()[0] }
   }
 
@@ -206,10 +202,10 @@ export class Joining {
     const { clock, call, id, driver } = this.#deps
     if (isSeated(group, id)) return 'waiting to hear from the leader'
     this.#hasAskedToJoin = true
-    const time = withinMs(clock, 2 * ANSWER_MS, signal)
     const asker = membershipReport(driver.replica)
-    const outcome = await call(addressOf(group.id), { do: 'join', id, asker, hops: 1 }, time.budget)
-    time.done()
+    const outcome = await withBudget(clock, 2 * ANSWER_MS, signal, (budget) =>
+      call(addressOf(group.id), { do: 'join', id, asker, hops: 1 }, budget),
+    )
     if (outcome.kind !== 'answer') return `joining the group of ${addressOf(group.id)}: ${outcome.reason}`
     const { failed } = outcome.body
     return typeof failed === 'string' ? `joining the group: ${failed}` : 'joining the group'

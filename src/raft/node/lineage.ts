@@ -41,7 +41,7 @@ export const Survey = s.lazy(() =>
   }),
 )
 
-/** The requests about the replacement of a group by `matriarchctl recover`. Releases before 5.1 answer them with `failed`. */
+/** The requests about the replacement of a group by `matriarchctl recover`. */
 export type SuccessionRequest =
   | { readonly do: 'successor' }
   | { readonly do: 'survey' }

@@ -81,18 +81,18 @@ class Group {
   }
 
   get allArrived(): boolean {
-    return [...this.nodes.values()].every(({ joinProgress: arrival }) => arrival.kind === 'arrived')
+    return [...this.nodes.values()].every(({ joinProgress }) => joinProgress.kind === 'arrived')
   }
 }
 
 async function put(node: RaftNode, key: string, value: string): Promise<void> {
   const changes = [{ kind: 'put', key, value, lease: null }] as const
-  const outcome = await new Session(node).transact({ branches: [{ conditions: [], changes }] }, budget(5000))
+  const outcome = await new Session(node.access).transact({ branches: [{ conditions: [], changes }] }, budget(5000))
   assert.equal(outcome.kind, 'carried-out', JSON.stringify(outcome))
 }
 
 async function get(node: RaftNode, key: string): Promise<string | null> {
-  assert.equal(await node.whenCurrent(budget(5000)), null)
+  assert.equal(await node.access.whenCurrent(budget(5000)), null)
   return node.replica.kvs.get(key)?.value ?? null
 }
 
@@ -157,7 +157,7 @@ test('when a fourth member joins and leaves again, the group is back to three vo
   await until('three have a vote', () => group.allArrived)
   const left = await group.start(extra)
   await until('the fourth has a vote', () => group.allArrived)
-  assert.ok(left.hasJoined)
+  assert.ok(left.hasAskedToJoin)
   assert.equal(await left.leave(budget(5000)), null)
   await group.stop(extra)
   const voters = (): number[] => [...group.nodes.values()].map((node) => node.replica.raft.log.membership.voters.length)
@@ -391,7 +391,7 @@ test('repeated attempts to reach a leader leak no listeners', async (t) => {
   const hear = (warning: Error): number => warnings.push(warning)
   process.on('warning', hear)
   t.after(() => process.off('warning', hear))
-  assert.equal(await alone.whenCurrent(budget(1500)), 'raft: no leader elected')
+  assert.equal(await alone.access.whenCurrent(budget(1500)), 'raft: no leader elected')
   await pause(10)
   assert.deepEqual(warnings, [])
 })

@@ -1,28 +1,25 @@
 import { randomBytes } from 'node:crypto'
-import { type Budget, nextTick, pollUntil, withBudget } from '../../ports/clock.ts'
+import { type Budget, nextTick, withBudget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import { Session } from '../client/session.ts'
+import { memberIds } from '../core/membership.ts'
 import { type Message, type NodeId } from '../core/types.ts'
-import type { Command, Result } from '../kv/command.ts'
-import type { KeyValue } from '../kv/history.ts'
 import { groupIdProposal } from '../replica/group.ts'
 import { addressOf, makeNodeId, mayVote } from '../replica/identity.ts'
-import type { ChangeListener, Submitted } from '../replica/replica.ts'
-import { Storage } from '../storage/storage.ts'
+import type { ChangeListener } from '../replica/replica.ts'
+import { type OpenStorageResult, Storage } from '../storage/storage.ts'
 import { stretchPassword } from '../transport/keys.ts'
 import { type CallOutcome, Mesh } from '../transport/mesh.ts'
 import { openTls, type RaftCredentials } from '../transport/trust.ts'
-import type { KeyAccess, ReadOutcome, SubmitOutcome } from './access.ts'
-import { firstSuccess, type Pacing } from './attempts.ts'
 import { Driver } from './driver.ts'
 import { foundingRefusal, hasRunBefore, isOpenToNetwork } from './founding.ts'
 import { Joining, type JoinProgress } from './joining.ts'
-import { atMost } from './limits.ts'
 import type { Successor } from './lineage.ts'
+import { MemberAccess } from './member-access.ts'
 import { folderOf, type NodeDeps, type NodeOptions } from './options.ts'
 import { Outsiders } from './outsiders.ts'
 import { portObstacle } from './port.ts'
-import { type HostRequest, parseReadAnswer, parseSubmitAnswer, printRequest, type Request } from './requests.ts'
+import { type HostRequest, printRequest, type Request } from './requests.ts'
 import { RaftRequestHandler } from './service.ts'
 import { Succession, storedSuccessor } from './succession.ts'
 
@@ -30,12 +27,7 @@ export type NodeStart =
   | { readonly kind: 'started'; readonly node: RaftNode }
   | { readonly kind: 'impossible'; readonly text: string }
 
-type Attempt =
-  | { readonly kind: 'result'; readonly index: number; readonly result: Result }
-  | { readonly kind: 'unknown'; readonly reason: string }
-
-/** After this time without an answer, another attempt starts beside the first. */
-const ATTEMPT_MS = 2000
+const GROUP_ID_LIMIT_MS = 2000
 const RETRY_PAUSE_MS = 50
 const CHECK_EVERY_MS = 1000
 /** How long a leader that stops waits for the next leader. */
@@ -44,14 +36,14 @@ const TRANSFER_MS = 500
 const EXPLAIN_EVERY_CHECKS = 6
 
 /**
- * One member of a Raft group, with its storage, its network and its copy of the keys. It carries out reads and writes wherever the leader is, and
- * wires these parts together:
+ * One member of a Raft group. It wires these parts together:
  * - `Driver` runs the Raft state machine on the real clock and disk, and `Mesh` has the connections to the other members.
- * - `Joining` finds or founds the group, and `RaftRequestHandler` answers the requests of members and clients.
- * - `Succession` keeps the member from going on with a group that `matriarchctl recover` has replaced. The new group is the `Successor`.
- * - `Outsiders` remembers the members that have the log of another group.
+ * - `MemberAccess` reads and writes the keys, and `RaftRequestHandler` answers the requests of members and clients.
+ * - `Joining` finds or founds the group, and `Outsiders` remembers the members that have the log of another group.
+ * - `Succession` keeps the member from going on with a group that `matriarchctl recover` has replaced.
  */
-export class RaftNode implements KeyAccess {
+export class RaftNode {
+  readonly access: MemberAccess
   readonly #options: NodeOptions
   readonly #deps: NodeDeps
   readonly #driver: Driver
@@ -65,7 +57,6 @@ export class RaftNode implements KeyAccess {
   #firstGroup: string | null = null
   readonly #stopping = new AbortController()
   readonly #leaderListeners = new Set<(leader: NodeId | null) => void>()
-  #forwardedCount = 0
   #tasks: readonly Promise<void>[] = []
   /** This aborts whenever the leader changes, so that requests stop waiting for the former leader. */
   #leaderChange = new AbortController()
@@ -73,8 +64,8 @@ export class RaftNode implements KeyAccess {
   private constructor(
     options: NodeOptions,
     deps: NodeDeps,
-    opened: Extract<Awaited<ReturnType<typeof Storage.open>>, { kind: 'opened' }>,
-    trust: RaftCredentials,
+    opened: Extract<OpenStorageResult, { kind: 'opened' }>,
+    credentials: RaftCredentials,
     { successor, ranBefore }: { readonly successor: Successor | null; readonly ranBefore: boolean },
   ) {
     this.#options = options
@@ -92,13 +83,26 @@ export class RaftNode implements KeyAccess {
       },
       opened.restored,
     )
+    const call = (address: string, request: Request | HostRequest, budget: Budget): Promise<CallOutcome> =>
+      this.askAt(address, request, budget)
+    const isConnected = (address: string): boolean => this.#mesh.isConnected(address)
+    const leaderChange = (): AbortSignal => this.#leaderChange.signal
+    this.access = new MemberAccess({
+      driver: this.#driver,
+      clock,
+      call,
+      isConnected,
+      leaderChange,
+      stopping: this.#stopping.signal,
+      whyExcluded: () => this.#succession.whyExcluded,
+    })
     this.#outsiders = new Outsiders(clock)
     const service = new RaftRequestHandler(this.#driver, {
       outsiders: this.#outsiders,
       waiting: () => this.#joining.whyOutsideGroup,
       clock,
-      call: (address, request, budget) => this.#mesh.call(address, printRequest(request), budget),
-      isConnected: (address) => this.#mesh.isConnected(address),
+      call,
+      isConnected,
       startedAt: clock.now(),
     })
     this.#succession = new Succession(
@@ -107,14 +111,14 @@ export class RaftNode implements KeyAccess {
         driver: this.#driver,
         folder: folderOf(options),
         partners: options.partners,
-        call: (address, request, budget) => this.#mesh.call(address, request, budget),
-        isConnected: (address) => this.#mesh.isConnected(address),
+        call,
+        isConnected,
       },
       successor,
     )
     this.#mesh = new Mesh({
       self: { kind: 'member', id: opened.storage.id, cluster: deps.cluster, ranBefore },
-      ...trust,
+      ...credentials,
       listing: {
         partners: options.partners,
         members: () => this.#knownMembers,
@@ -128,8 +132,8 @@ export class RaftNode implements KeyAccess {
       onRequest: (body, answer, group) => {
         // A witness answers fast-failover messages itself, and `Succession` answers the requests about the replacement of a group by `matriarchctl
         // recover`.
-        const own = deps.asWitness?.(body) ?? this.#succession.answer(body)
-        void (own ?? service.answer(body, this.#isOtherGroup(group))).then(answer)
+        const special = deps.asWitness?.(body) ?? this.#succession.answer(body)
+        void (special ?? service.answer(body, this.#isOtherGroup(group))).then(answer)
       },
       onLost: (address) => this.#onConnectionLost(address),
       onConnected: (address) => this.#onConnected(address),
@@ -143,12 +147,12 @@ export class RaftNode implements KeyAccess {
         ranBefore || options.partners.some((address) => this.#mesh.peerAt(address)?.ranBefore)
           ? null
           : foundingRefusal(options),
-      dismissal: () => this.#succession.whyExcluded,
-      leaderChange: () => this.#leaderChange.signal,
+      whyExcluded: () => this.#succession.whyExcluded,
+      leaderChange,
       driver: this.#driver,
       clock,
       log,
-      call: (address, request, budget) => this.#mesh.call(address, printRequest(request), budget),
+      call,
     })
   }
 
@@ -199,12 +203,12 @@ export class RaftNode implements KeyAccess {
 
   /** Whether this member has its seat and a leader, or else what it waits for. */
   get joinProgress(): JoinProgress {
-    return this.#joining.arrival
+    return this.#joining.progress
   }
 
   /** Whether this member has asked a group for admission since its start. It is false for a founder, and for a member that already belonged. */
-  get hasJoined(): boolean {
-    return this.#joining.hasJoined
+  get hasAskedToJoin(): boolean {
+    return this.#joining.hasAskedToJoin
   }
 
   /** The addresses of members that stay out because they have the log of another group. */
@@ -227,23 +231,22 @@ export class RaftNode implements KeyAccess {
    * have answered as a witness or for another cluster.
    */
   get partnerAgents(): readonly string[] {
-    const { voters, learners } = this.replica.raft.log.membership
+    const members = memberIds(this.replica.raft.log.membership)
     const addresses = this.#options.partners.flatMap((address) => {
       const peer = this.#mesh.peerAt(address)
       if (!peer) return [address]
-      const isOfNoConcern = peer.cluster !== this.#deps.cluster && [...voters, ...learners].includes(peer.id)
+      const isOfNoConcern = peer.cluster !== this.#deps.cluster && members.includes(peer.id)
       return isOfNoConcern ? [] : [addressOf(peer.id)]
     })
     return [...new Set(addresses)].filter((address) => address !== this.#options.selfAddress)
   }
 
   get #knownMembers(): readonly NodeId[] {
-    const { voters, learners } = this.replica.raft.log.membership
-    return [...voters, ...learners, ...this.#joining.reportedMembers]
+    return [...memberIds(this.replica.raft.log.membership), ...this.#joining.reportedMembers]
   }
 
   /** Asks one member, once. */
-  askAt(address: string, request: HostRequest, budget: Budget): Promise<CallOutcome> {
+  askAt(address: string, request: Request | HostRequest, budget: Budget): Promise<CallOutcome> {
     return this.#mesh.call(address, printRequest(request), budget)
   }
 
@@ -255,13 +258,13 @@ export class RaftNode implements KeyAccess {
     const remove: Request = { do: 'remove', address: this.#options.selfAddress, hops: 0 }
     let leader: NodeId | null = null
     let reason = 'raft: no leader elected'
-    while (this.#mayTry(budget)) {
+    while (this.access.mayTry(budget)) {
       const { raft } = this.replica
       if (raft.isLeader) await this.transferLeadership()
       // A removed member is no longer told who leads, so the last known leader is kept.
       else leader = raft.leader ?? leader
       if (leader !== null) {
-        const called = await this.#mesh.call(addressOf(leader), printRequest(remove), budget)
+        const called = await this.askAt(addressOf(leader), remove, budget)
         // Once the removal is done, the leader answers a repeated request by saying that there is no such member. So a refusal counts as success,
         // unless it has the field `again`, which asks for a retry.
         if (called.kind === 'answer' && 'failed' in called.body && !('again' in called.body)) return null
@@ -286,158 +289,6 @@ export class RaftNode implements KeyAccess {
     return () => this.#leaderListeners.delete(listener)
   }
 
-  /** Commits a command through the leader, and retries until the budget ends. */
-  async submit(command: Command, budget: Budget): Promise<SubmitOutcome> {
-    const attempt = (limited: Budget): Promise<Attempt> => this.#attempt(command, limited)
-    const outcome = await firstSuccess(budget, this.#retryPacing(budget), attempt, ({ kind }) => kind === 'result')
-    if (outcome?.kind !== 'result')
-      return { kind: 'unknown', reason: this.#whyUnusable ?? outcome?.reason ?? 'no time left' }
-    // Waiting until the entry is applied here lets the writer read its own write. The wait is skipped while this member's disk is slow, because a
-    // majority has the entry already.
-    if (!budget.signal.aborted && !this.isLogWriteSlow) await this.#untilApplied(outcome.index, budget)
-    return { kind: 'result', result: outcome.result }
-  }
-
-  async #attempt(command: Command, budget: Budget): Promise<Attempt> {
-    const { raft } = this.replica
-    const { leader } = raft
-    if (leader === null) return { kind: 'unknown', reason: 'raft: no leader elected' }
-    if (raft.isLeader) {
-      const submitted = await this.#submitAsLeader(command, budget)
-      if (submitted.kind === 'applied') return { ...submitted, kind: 'result' }
-      return {
-        kind: 'unknown',
-        reason: `raft: ${submitted.kind === 'waiting' ? submitted.reason : 'the leader changes'}`,
-      }
-    }
-    const address = this.#routeToLeader(addressOf(leader))
-    // `hops` is how often the receiver may forward the request to the leader.
-    const hops = address === addressOf(leader) ? 0 : 1
-    const called = await this.#mesh.call(address, printRequest({ do: 'submit', command, hops }), budget)
-    if (called.kind !== 'answer') return { kind: 'unknown', reason: `raft: ${called.reason}` }
-    const answer = parseSubmitAnswer(called.body)
-    return answer.kind === 'again' ? { kind: 'unknown', reason: `raft: ${answer.reason}` } : answer
-  }
-
-  /** Returns the leader's address. Without a connection to it, returns each connected member in turn, which forwards the request. */
-  #routeToLeader(leader: string): string {
-    if (this.#mesh.isConnected(leader)) return leader
-    const { self, members } = this.membership
-    const others = members.filter(({ address, isConnected }) => isConnected && address !== self)
-    this.#forwardedCount += 1
-    return others[this.#forwardedCount % others.length]?.address ?? leader
-  }
-
-  #submitAsLeader(command: Command, budget: Budget): Promise<Submitted> {
-    return new Promise((resolve) => {
-      const expire = (): void => resolve({ kind: 'lost' })
-      budget.signal.addEventListener('abort', expire, { once: true })
-      this.replica.submit(command, (outcome) => {
-        budget.signal.removeEventListener('abort', expire)
-        resolve(outcome)
-      })
-      this.#driver.startWork()
-    })
-  }
-
-  /** Waits until this member has applied the entry at `index`. The wait also ends with the budget, or when a write to the local log is late. */
-  async #untilApplied(index: number, budget: Budget): Promise<void> {
-    await new Promise<void>((resolve) => {
-      // `late` is a signal that aborts when a write to the log takes too long.
-      const ends = [budget.signal, this.#driver.late]
-      const done = (): void => {
-        for (const signal of ends) signal.removeEventListener('abort', done)
-        resolve()
-      }
-      for (const signal of ends) signal.addEventListener('abort', done)
-      this.replica.whenApplied(index, done)
-    })
-  }
-
-  /** Whether this member's copy of the keys waits for a slow or hung write to its log. */
-  get isLogWriteSlow(): boolean {
-    return this.#driver.late.aborted
-  }
-
-  /**
-   * Like `whenCurrent`, but while a slow write to this member's log holds back its copy of the keys, it also asks the leader for them, as a client
-   * would. The first answer counts. `current` means that the local copy is up to date.
-   */
-  async readDespiteSlowDisk(prefix: string, budget: Budget): Promise<ReadOutcome | { readonly kind: 'current' }> {
-    const { clock } = this.#deps
-    const over = new AbortController()
-    const end = (): void => over.abort()
-    if (budget.signal.aborted) end()
-    budget.signal.addEventListener('abort', end)
-    const sharedBudget = { ...budget, signal: over.signal }
-    const mustAskLeader = (): boolean => this.isLogWriteSlow && !this.replica.raft.isLeader
-    const fromLeader = async (): Promise<readonly KeyValue[] | null> => {
-      if (!(await pollUntil(clock, { everyMs: RETRY_PAUSE_MS, signal: sharedBudget.signal }, mustAskLeader)))
-        return null
-      const keys = await firstSuccess(
-        sharedBudget,
-        this.#retryPacing(sharedBudget),
-        (one) => this.#readAtLeader(prefix, one),
-        Boolean,
-      )
-      if (keys) end()
-      return keys ?? null
-    }
-    const [trouble, keys] = await Promise.all([this.whenCurrent(sharedBudget).finally(end), fromLeader()])
-    budget.signal.removeEventListener('abort', end)
-    if (keys) return { kind: 'keys', keys }
-    return trouble === null ? { kind: 'current' } : { kind: 'unknown', reason: trouble }
-  }
-
-  async #readAtLeader(prefix: string, budget: Budget): Promise<readonly KeyValue[] | null> {
-    const { leader, isLeader } = this.replica.raft
-    if (leader === null || isLeader) return null
-    const called = await this.#mesh.call(
-      this.#routeToLeader(addressOf(leader)),
-      printRequest({ do: 'read', prefix }),
-      budget,
-    )
-    return called.kind === 'answer' ? parseReadAnswer(called.body) : null
-  }
-
-  async read(prefix: string, budget: Budget): Promise<ReadOutcome> {
-    const whyNotCurrent = await this.whenCurrent(budget)
-    return whyNotCurrent === null
-      ? { kind: 'keys', keys: this.replica.kvs.withPrefix(prefix) }
-      : { kind: 'unknown', reason: whyNotCurrent }
-  }
-
-  /**
-   * Waits until this member has applied every commit from before this call.
-   * @returns `null` on success, or why that could not be confirmed
-   */
-  async whenCurrent(budget: Budget): Promise<string | null> {
-    if (await firstSuccess(budget, this.#retryPacing(budget), (limited) => this.#confirmCurrent(limited), Boolean))
-      return null
-    return (
-      this.#whyUnusable ??
-      (this.replica.raft.leader === null ? 'raft: no leader elected' : 'raft: the leader does not answer')
-    )
-  }
-
-  /** One attempt of `whenCurrent`. Resolves to `false` if the leader does not confirm the read within the budget. */
-  #confirmCurrent(budget: Budget): Promise<boolean> {
-    return new Promise((resolve) => {
-      let forget = (): void => {}
-      const expire = (): void => {
-        forget()
-        resolve(false)
-      }
-      forget = this.replica.read((confirmed) => {
-        budget.signal.removeEventListener('abort', expire)
-        resolve(confirmed)
-      })
-      if (budget.signal.aborted) expire()
-      else budget.signal.addEventListener('abort', expire, { once: true })
-      this.#driver.startWork()
-    })
-  }
-
   /** Stops this member. A leader first transfers its leadership. */
   async stop(): Promise<void> {
     if (this.failure === null) await this.transferLeadership()
@@ -459,65 +310,6 @@ export class RaftNode implements KeyAccess {
     this.#driver.startWork()
     const { signal } = this.#leaderChange
     await clock.sleep(TRANSFER_MS, signal)
-  }
-
-  #mayTry(budget: Budget): boolean {
-    const isOver = budget.signal.aborted || this.#deps.clock.now() >= budget.deadline
-    return !isOver && !this.#stopping.signal.aborted && this.#whyUnusable === null
-  }
-
-  /** Why no request can succeed: this member has failed, or `matriarchctl recover` has left it out of the new group. */
-  get #whyUnusable(): string | null {
-    return this.failure ?? this.#succession.whyExcluded
-  }
-
-  /** Tells `firstSuccess` when to start another attempt. */
-  #retryPacing(budget: Budget): Pacing {
-    return {
-      mayTry: () => this.#mayTry(budget),
-      headStart: () => this.#parallelAttemptDelay(budget),
-      pause: () => this.#pause(budget),
-    }
-  }
-
-  /** The delay after which another attempt starts beside a running one. It ends early when the leader changes. */
-  #parallelAttemptDelay(budget: Budget): ReturnType<Pacing['headStart']> {
-    const { clock } = this.#deps
-    const limited = atMost(clock, budget, ATTEMPT_MS)
-    const change = new AbortController()
-    const abort = (): void => change.abort()
-    const { signal } = this.#leaderChange
-    if (signal.aborted || budget.signal.aborted) abort()
-    signal.addEventListener('abort', abort, { once: true })
-    budget.signal.addEventListener('abort', abort, { once: true })
-    const time = clock.deadline(limited.deadline, change.signal)
-    return {
-      signal: time.signal,
-      done: () => {
-        time.done()
-        signal.removeEventListener('abort', abort)
-        budget.signal.removeEventListener('abort', abort)
-      },
-    }
-  }
-
-  /** Pauses briefly, or until the leader changes. */
-  async #pause(budget: Budget): Promise<void> {
-    if (!this.#mayTry(budget)) return
-    const time = this.#deps.clock.deadline(atMost(this.#deps.clock, budget, RETRY_PAUSE_MS).deadline, budget.signal)
-    const { signal } = this.#leaderChange
-    await new Promise<void>((resolve) => {
-      const done = (): void => {
-        signal.removeEventListener('abort', done)
-        resolve()
-      }
-      if (time.signal.aborted) done()
-      else {
-        time.signal.addEventListener('abort', done, { once: true })
-        signal.addEventListener('abort', done, { once: true })
-      }
-    })
-    time.done()
   }
 
   /**
@@ -548,14 +340,14 @@ export class RaftNode implements KeyAccess {
     this.#driver.step(message)
   }
 
-  /** A group that an earlier release founded gets its ID from the first member whose release supports IDs. */
+  /** A stored log may be from before group IDs. Its group gets one from the first member that proposes it. */
   async #ensureGroupId(): Promise<void> {
     const { clock } = this.#deps
     const { signal } = this.#stopping
-    const session = new Session(this)
+    const session = new Session(this.access)
     while (!signal.aborted && this.replica.group === null) {
       if (this.#joining.hasEverJoined)
-        await withBudget(clock, ATTEMPT_MS, signal, (budget) =>
+        await withBudget(clock, GROUP_ID_LIMIT_MS, signal, (budget) =>
           session.transact(groupIdProposal(this.#newGroup), budget),
         )
       await clock.sleep(CHECK_EVERY_MS, signal)
@@ -592,8 +384,7 @@ export class RaftNode implements KeyAccess {
       leaderlessChecks = this.#joining.hasEverJoined && this.replica.raft.leader === null ? leaderlessChecks + 1 : 0
       if (leaderlessChecks > 0 && leaderlessChecks % EXPLAIN_EVERY_CHECKS === 0)
         await this.#joining.diagnoseMissingLeader(signal)
-      const { voters, learners } = this.replica.raft.log.membership
-      const members = [...voters, ...learners].map(addressOf)
+      const members = memberIds(this.replica.raft.log.membership).map(addressOf)
       // Until this member has joined, it also keeps connections to the configured partners, through which it finds the group.
       const known =
         members.length === 0 || !this.#joining.hasEverJoined ? [...members, ...this.#options.partners] : members

@@ -1,5 +1,6 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { memberIds } from '../core/membership.ts'
 import { addressOf } from '../replica/identity.ts'
 import type { MembershipReport } from './requests.ts'
 
@@ -13,8 +14,8 @@ const REMEMBERED_MAX = 32
  */
 export function areOfDifferentGroups(one: MembershipReport, other: MembershipReport): boolean {
   if (one.group !== null && other.group !== null) return one.group !== other.group
-  const ours = [...one.voters, ...one.learners]
-  const theirs = [...other.voters, ...other.learners]
+  const ours = memberIds(one)
+  const theirs = memberIds(other)
   return ours.length > 0 && theirs.length > 0 && !ours.some((id) => theirs.includes(id))
 }
 

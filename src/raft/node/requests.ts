@@ -1,17 +1,18 @@
 import * as v from 'valibot'
 import type { PeerLeaseRequest } from '../../cluster/keys/peer-lease.ts'
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { type JsonObject } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import type { CertificateChange } from '../../ports/certificates.ts'
 import { NodeId } from '../core/types.ts'
-import { ClientCommand, type Command, type Result } from '../kv/command.ts'
+import { ClientCommand, type Command, Result } from '../kv/command.ts'
 import { KeyValue } from '../kv/history.ts'
 import type { Replica } from '../replica/replica.ts'
+import { type ReadOutcome } from './access.ts'
 import type { SuccessionRequest } from './lineage.ts'
 
 /**
  * Members and clients send these requests to a member. `hops` says how often a request may still be forwarded to the leader. A member
- * introduces itself in `asker`, which clients and releases without group IDs leave out.
+ * introduces itself in `asker`, which clients leave out.
  */
 export type Request = s.Output<typeof Request>
 export const Request = s.lazy(() => {
@@ -65,21 +66,22 @@ export function membershipReport({ raft, group }: Replica): MembershipReport {
 
 export const parseMembershipReport = s.reader(MembershipReport)
 
-/** Parses the answer to `submit`. `again` means that the client should retry, and gives the reason. */
-export function parseSubmitAnswer(
-  json: JsonObject,
-):
+const Applied = s.lazy(() => s.object({ index: s.number, result: Result }))
+const Keys = s.lazy(() => v.array(KeyValue))
+const UNREADABLE = 'the answer cannot be understood'
+
+export type SubmitAnswer =
   | { readonly kind: 'result'; readonly index: number; readonly result: Result }
-  | { readonly kind: 'again'; readonly reason: string } {
-  const { result, index, again } = json
-  if (isObject(result) && typeof index === 'number' && typeof result['kind'] === 'string') {
-    return { kind: 'result', index, result: result as unknown as Result }
-  }
-  return { kind: 'again', reason: typeof again === 'string' ? again : 'the answer cannot be understood' }
+  | { readonly kind: 'unknown'; readonly reason: string }
+
+export function parseSubmitAnswer(body: JsonObject): SubmitAnswer {
+  const applied = s.read(Applied, body)
+  return applied
+    ? { kind: 'result', ...applied }
+    : { kind: 'unknown', reason: s.read(s.text, body['again']) ?? UNREADABLE }
 }
 
-const Keys = s.lazy(() => v.array(KeyValue))
-
-export function parseReadAnswer({ keys }: JsonObject): readonly KeyValue[] | null {
-  return s.read(Keys, keys)
+export function parseReadAnswer(body: JsonObject): ReadOutcome {
+  const keys = s.read(Keys, body['keys'])
+  return keys ? { kind: 'keys', keys } : { kind: 'unknown', reason: s.read(s.text, body['failed']) ?? UNREADABLE }
 }

@@ -5,15 +5,15 @@
  */
 import { OUTDATED } from '../../cluster/agent-kind.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
-import { isMember, type MembershipChange } from '../core/membership.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { isMember, type MembershipChange, memberIds } from '../core/membership.ts'
 import type { NodeId } from '../core/types.ts'
 import { addressOf, mayVote, memberAt, nextJoinStep } from '../replica/identity.ts'
 import { replacedGroups } from '../replica/refounding.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
-import { withinMs } from './limits.ts'
 import type { Outsiders } from './outsiders.ts'
 import {
   type MembershipReport,
@@ -83,7 +83,7 @@ export class RaftRequestHandler {
   #status(): JsonObject {
     const { raft, group } = this.#driver.replica
     const { id, role, term, leader, membership, committed, applied, firstIndex, lastIndex, followers } = raft.status
-    const members = [...membership.voters, ...membership.learners].map((one) => {
+    const members = memberIds(membership).map((one) => {
       const address = addressOf(one)
       const follower = followers.find((candidate) => candidate.id === one)
       return {
@@ -114,14 +114,13 @@ export class RaftRequestHandler {
   #read(prefix: string): Promise<JsonObject> {
     const { replica } = this.#driver
     return this.#answerInTime((done) => {
-      const cancel = replica.read((confirmed) => {
+      return replica.read((confirmed) => {
         done(
           confirmed
             ? { keys: replica.kvs.withPrefix(prefix).map((kv) => ({ ...kv })) }
             : { failed: 'no leader is elected at the moment' },
         )
       })
-      return cancel
     })
   }
 
@@ -131,9 +130,7 @@ export class RaftRequestHandler {
     if (raft.isLeader) return this.#carryOutAsLeader(request)
     if (leader === null) return retryLater('no leader is elected at the moment')
     if (request.hops <= 0) return retryLater('this member does not lead')
-    const time = withinMs(this.#deps.clock, LIMIT_MS)
-    const outcome = await this.#deps.call(addressOf(leader), { ...request, hops: 0 }, time.budget)
-    time.done()
+    const outcome = await this.#call(addressOf(leader), { ...request, hops: 0 }, LIMIT_MS)
     return outcome.kind === 'answer' ? outcome.body : retryLater(outcome.reason)
   }
 
@@ -165,9 +162,7 @@ export class RaftRequestHandler {
 
   /** @returns the report, or the reason why there is none */
   async #reportFrom(address: string): Promise<MembershipReport | string> {
-    const time = withinMs(this.#deps.clock, REPORT_MS)
-    const outcome = await this.#deps.call(address, { do: 'membership' }, time.budget)
-    time.done()
+    const outcome = await this.#call(address, { do: 'membership' }, REPORT_MS)
     if (outcome.kind !== 'answer') return outcome.reason
     return parseMembershipReport(outcome.body) ?? `${address} does not answer as a member does`
   }
@@ -235,16 +230,22 @@ export class RaftRequestHandler {
     return retryLater(proposed.kind === 'waiting' ? proposed.reason : 'the leader changes')
   }
 
+  #call(address: string, request: Request, limitMs: number): Promise<CallOutcome> {
+    const { clock, call } = this.#deps
+    return withBudget(clock, limitMs, new AbortController().signal, (budget) => call(address, request, budget))
+  }
+
   /** Waits until `begin` calls `done`, but at most `LIMIT_MS`. `begin` may return a function that cancels its work. */
   #answerInTime(begin: (done: (answer: JsonObject) => void) => (() => void) | void): Promise<JsonObject> {
-    const time = withinMs(this.#deps.clock, LIMIT_MS)
+    const { clock } = this.#deps
+    const time = clock.deadline(later(clock.now(), LIMIT_MS))
     return new Promise((resolve) => {
       const done = (answer: JsonObject): void => {
         time.done()
         resolve(answer)
       }
       const cancel = begin(done)
-      time.budget.signal.addEventListener('abort', () => {
+      time.signal.addEventListener('abort', () => {
         cancel?.()
         resolve(retryLater('it takes too long'))
       })

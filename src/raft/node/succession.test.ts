@@ -40,8 +40,9 @@ test('after one member has founded a replacement group, the others stop serving 
   }
   const put = async (address: string, value: string): Promise<string> => {
     const changes = [{ kind: 'put', key: '/k', value, lease: null }] as const
-    return (await new Session(node(address)).transact({ branches: [{ conditions: [], changes }] }, budget(LIMIT_MS)))
-      .kind
+    return (
+      await new Session(node(address).access).transact({ branches: [{ conditions: [], changes }] }, budget(LIMIT_MS))
+    ).kind
   }
   const ask = async (request: Parameters<RaftClient['askAt']>[1]) => {
     const asked = await client.askAt(c, request, budget(LIMIT_MS))
@@ -107,7 +108,7 @@ test('if hosts that lost their disks have founded a working group, and a survivi
     rmSync(dataDir, { recursive: true })
   })
   await until('the rebuilt hosts vote', LIMIT_MS, () =>
-    rebuilt.every(({ joinProgress: arrival }) => arrival.kind === 'arrived'),
+    rebuilt.every(({ joinProgress }) => joinProgress.kind === 'arrived'),
   )
   const asker = { id: survivor.replica.raft.status.id, voters: [], learners: [], leader: null, group: 'old' }
   await client.askAt(a, { do: 'membership', asker }, budget(LIMIT_MS))

@@ -13,11 +13,12 @@
 import { join } from 'node:path'
 import { type Observed, problemText } from '../../cluster/reports/member-problem.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { readTextIfExists } from '../../files/read.ts'
 import { type Budget, type Clock, nextTick, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import { isMember } from '../core/membership.ts'
+import { isMember, memberIds } from '../core/membership.ts'
 import { type Message, type MessageKind, nodeId } from '../core/types.ts'
 import { addressOf } from '../replica/identity.ts'
 import { latestKeys, refoundingSnapshot, replacedGroups } from '../replica/refounding.ts'
@@ -42,7 +43,7 @@ interface SuccessionDeps extends Pick<NodeDeps, 'host'> {
   readonly partners: readonly string[]
   readonly clock: Clock
   readonly log: Log
-  readonly call: (address: string, request: JsonObject, budget: Budget) => Promise<CallOutcome>
+  readonly call: (address: string, request: SuccessionRequest, budget: Budget) => Promise<CallOutcome>
   readonly isConnected: (address: string) => boolean
 }
 
@@ -105,7 +106,6 @@ export class Succession {
     const successor = this.#successorInEffect
     if (successor === null) return null
     const { id } = raft.status
-    // A member is dismissed if the successor does not list it.
     if (!isDismissed({ id, group, successor })) return null
     return { address: addressOf(id), survivor: successor.members.map(addressOf)[0] ?? '' }
   }
@@ -151,7 +151,7 @@ export class Succession {
 
   /** @returns `null` if the request is not about the replacement of a group, so that the caller has to answer it */
   answer(body: JsonObject): Promise<JsonObject> | null {
-    switch (typeof body['do'] === 'string' ? body['do'] : '') {
+    switch (s.read(s.text, body['do']) ?? '') {
       case 'successor':
         return Promise.resolve({ successor: this.#successorToReport })
       case 'survey':
@@ -196,8 +196,7 @@ export class Succession {
     const { group, raft } = replica
     const replaces = replacedGroups(replica)
     if (this.#successorInEffect || group === null || replaces === null) return this.#successorInEffect
-    const { voters, learners } = raft.log.membership
-    return { group, replaces, members: [...voters, ...learners], lastIndex: raft.log.lastIndex }
+    return { group, replaces, members: memberIds(raft.log.membership), lastIndex: raft.log.lastIndex }
   }
 
   /**
@@ -211,15 +210,16 @@ export class Succession {
     if (driver.replica.group === null) return []
     const asksAllPeers = isStart || leader === null || this.#successorInEffect !== null
     const peers = asksAllPeers
-      ? [...partners, ...[...membership.voters, ...membership.learners].map(addressOf)]
+      ? [...partners, ...memberIds(membership).map(addressOf)]
       : followers.filter(({ active }) => !active).map((follower) => addressOf(follower.id))
     return [...new Set(peers)].filter((address) => address !== addressOf(id) && (isStart || isConnected(address)))
   }
 
   async #ask(address: string, signal: AbortSignal): Promise<JsonObject | null> {
     const { clock, call } = this.#deps
-    const request = { do: 'successor' } satisfies SuccessionRequest
-    const outcome = await withBudget(clock, CALL_LIMIT_MS, signal, (budget) => call(address, request, budget))
+    const outcome = await withBudget(clock, CALL_LIMIT_MS, signal, (budget) =>
+      call(address, { do: 'successor' }, budget),
+    )
     return outcome.kind === 'answer' ? outcome.body : null
   }
 
@@ -231,8 +231,8 @@ export class Succession {
     if (reported.lastIndex <= (this.#successorInEffect?.lastIndex ?? 0)) return
     const before = this.whyExcluded
     this.#knownSuccessor = reported
-    const { whyExcluded: dismissal } = this
-    if (dismissal !== null && before === null) log.error(`raft: ${dismissal}`)
+    const { whyExcluded } = this
+    if (whyExcluded !== null && before === null) log.error(`raft: ${whyExcluded}`)
     host?.stopIfGroupReplaced(this.#exclusion)
     void this.#store()
   }
@@ -283,7 +283,6 @@ export class Succession {
     const { replica } = driver
     const refounding = parseRefounding(body['refounding'])
     if (!refounding) return { failed: 'the request cannot be understood' }
-    // `instead` is the ID of the group that the request wants to replace. `driver.failure` is a fault of this member's own Raft node.
     const obstacle = (): string | null => {
       if (replica.group !== body['instead'] || this.#isRefounding) return 'its Raft group has changed meanwhile'
       return (

@@ -1,4 +1,5 @@
 import type { MembershipChange } from '../core/membership.ts'
+import { memberIds } from '../core/membership.ts'
 import { type Membership, type NodeId, nodeId } from '../core/types.ts'
 
 /**
@@ -44,5 +45,5 @@ export function nextJoinStep(membership: Membership, id: NodeId): Admission {
 }
 
 export function memberAt(membership: Membership, address: string): NodeId | null {
-  return [...membership.voters, ...membership.learners].find((id) => addressOf(id) === address) ?? null
+  return memberIds(membership).find((id) => addressOf(id) === address) ?? null
 }

@@ -99,7 +99,7 @@ export class Replica {
     return this.#kvs
   }
 
-  /** The random ID that tells this Raft group's log from any other's; `null`: this member has no log, or one from a release without IDs. */
+  /** The random ID that tells this Raft group's log from any other's; `null`: this member has no log, or one that has no ID yet. */
   get group(): string | null {
     return this.#kvs.get(GROUP_KEY)?.value ?? null
   }
@@ -168,7 +168,6 @@ export class Replica {
     const learners = this.raft.log.membership.learners.filter(mayVote)
     if (learners.length === 0) return
     const { followers, committed } = this.raft.status
-    // `match` is the last entry that a follower is known to have, and `active` says that it has answered recently.
     const ready = followers.find(
       ({ id, match, active }) => learners.includes(id) && active && match > 0 && match + PROMOTE_WITHIN >= committed,
     )

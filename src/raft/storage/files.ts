@@ -2,9 +2,10 @@
  * File operations for Raft's storage. A member must not forget a vote or an entry that it has acknowledged, so writes are synced, and a full disk is
  * told apart from a broken one.
  */
-import { cp, type FileHandle, mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises'
+import { cp, type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { ownFolder } from '../../files/own-folder.ts'
+import { syncDirectory } from '../../files/sync.ts'
 
 /**
  * A disk operation failed. With `full` (no disk space) and `shortage` (no memory or file descriptor), the data do not count as written, and a later
@@ -44,16 +45,6 @@ export async function makeFolder(folder: string): Promise<void> {
   await ownFolder(folder, 'read')
 }
 
-/** Makes the folder's entries durable. */
-export async function syncFolder(folder: string): Promise<void> {
-  const handle = await open(folder, 'r')
-  try {
-    await handle.sync()
-  } finally {
-    await handle.close()
-  }
-}
-
 /** Writes the file atomically: it writes and syncs a temporary file, renames it, and syncs the folder. */
 export async function writeAtomically(folder: string, name: string, content: Buffer): Promise<void> {
   const path = join(folder, name)
@@ -69,22 +60,18 @@ export async function writeAtomically(folder: string, name: string, content: Buf
     await handle?.close()
   }
   await rename(temporary, path)
-  await syncFolder(folder)
+  await syncDirectory(folder)
 }
 
-/** @returns the numbers of the files that are called `<prefix><number><suffix>`, lowest first */
-export async function fileNumbers(folder: string, prefix: string, suffix: string): Promise<number[]> {
+/** @returns the numbers of the files that are called `<prefix><number>`, lowest first */
+export async function fileNumbers(folder: string, prefix: string): Promise<number[]> {
   const names = await readdir(folder)
   return names
-    .filter((name) => name.startsWith(prefix) && name.endsWith(suffix))
-    .map((name) => name.slice(prefix.length, name.length - suffix.length))
+    .filter((name) => name.startsWith(prefix))
+    .map((name) => name.slice(prefix.length))
     .filter((digits) => /^\d+$/.test(digits))
     .map(Number)
     .sort((a, b) => a - b)
-}
-
-export async function readWhole(folder: string, name: string): Promise<Buffer> {
-  return readFile(join(folder, name))
 }
 
 export async function removeFiles(folder: string, names: readonly string[]): Promise<void> {

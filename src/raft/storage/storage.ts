@@ -1,18 +1,10 @@
-import { type FileHandle, open } from 'node:fs/promises'
+import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { syncDirectory } from '../../files/sync.ts'
 import type { Entry, HardState, NodeId, Restored, Snapshot, Write } from '../core/types.ts'
+import { NOTHING_RESTORED } from '../core/types.ts'
 import { FORMAT, type LogRecord, replay } from './contents.ts'
-import {
-  fileNumbers,
-  isShortage,
-  makeFolder,
-  readWhole,
-  removeFiles,
-  StorageError,
-  syncFolder,
-  writeAtomically,
-  writeError,
-} from './files.ts'
+import { fileNumbers, isShortage, makeFolder, removeFiles, StorageError, writeAtomically, writeError } from './files.ts'
 import { decodeRecords, encodeRecord } from './record.ts'
 
 export type OpenStorageResult =
@@ -21,11 +13,11 @@ export type OpenStorageResult =
   /** The files cannot be trusted. The text gives the cause and the remedy. */
   | { readonly kind: 'unusable'; readonly text: string }
 
-const LOG = { before: 'log-', after: '' } as const
-const SNAPSHOT = { before: 'snapshot-', after: '' } as const
+const LOG_PREFIX = 'log-'
+const SNAPSHOT_PREFIX = 'snapshot-'
 
-const logName = (number: number): string => `${LOG.before}${number}`
-const snapshotName = (index: number): string => `${SNAPSHOT.before}${index}`
+const logName = (number: number): string => `${LOG_PREFIX}${number}`
+const snapshotName = (index: number): string => `${SNAPSHOT_PREFIX}${index}`
 
 /**
  * Stores one member's append-only log of entries and votes, and its latest snapshot. After each snapshot a new log file begins with the
@@ -62,7 +54,7 @@ export class Storage {
   static async open(folder: string, newId: NodeId): Promise<OpenStorageResult> {
     try {
       await makeFolder(folder)
-      const numbers = await fileNumbers(folder, LOG.before, LOG.after)
+      const numbers = await fileNumbers(folder, LOG_PREFIX)
       return numbers.length === 0 ? await Storage.#create(folder, newId) : await Storage.#load(folder, numbers)
     } catch (error) {
       return { kind: 'unusable', text: `${folder}: ${(error as Error).message}` }
@@ -70,31 +62,32 @@ export class Storage {
   }
 
   static async #create(folder: string, id: NodeId): Promise<OpenStorageResult> {
-    const snapshots = await fileNumbers(folder, SNAPSHOT.before, SNAPSHOT.after)
+    const snapshots = await fileNumbers(folder, SNAPSHOT_PREFIX)
     if (snapshots.length > 0) return damaged(folder, 'there is a snapshot but no log')
     const begin = encodeLog([{ kind: 'begin', format: FORMAT, id, snapshotIndex: 0 }])
     await writeAtomically(folder, logName(1), begin)
     const file = await open(join(folder, logName(1)), 'r+')
-    const restored: Restored = { hardState: { term: 0, vote: null }, snapshot: null, entries: [] }
+    const restored = NOTHING_RESTORED
     const storage = new Storage(folder, id, { file, number: 1, size: begin.length }, restored.hardState)
     return { kind: 'opened', storage, restored, cutBytes: 0 }
   }
 
   static async #load(folder: string, numbers: readonly number[]): Promise<OpenStorageResult> {
-    const snapshots = await fileNumbers(folder, SNAPSHOT.before, SNAPSHOT.after)
+    const snapshots = await fileNumbers(folder, SNAPSHOT_PREFIX)
     const newest = snapshots.at(-1)
-    const snapshot = newest === undefined ? null : readSnapshot(await readWhole(folder, snapshotName(newest)))
+    const snapshot = newest === undefined ? null : readSnapshot(await readFile(join(folder, snapshotName(newest))))
     if (snapshot === 'damaged') return damaged(folder, `${snapshotName(newest ?? 0)} is damaged`)
     const records: LogRecord[] = []
     const last = { number: 0, size: 0, cutBytes: 0 }
     for (const number of numbers) {
-      const content = await readWhole(folder, logName(number))
+      const content = await readFile(join(folder, logName(number)))
       const { texts, end, rest } = decodeRecords(content)
       const isLast = number === numbers.at(-1)
-      // `rest` says what follows the last valid record. A crash can leave a partly written (`torn`) record only at the end of the newest file.
+      // A crash can leave a partly written record only at the end of the newest file.
       if (rest === 'damaged' || (rest === 'torn' && !isLast)) {
         return damaged(folder, `${logName(number)} is damaged at byte ${end} of ${content.length}`)
       }
+      // The checksum shows that this is the text which was written, so it needs no validation.
       for (const text of texts) records.push(JSON.parse(text) as LogRecord)
       if (isLast) Object.assign(last, { number, size: end, cutBytes: content.length - end })
     }
@@ -104,7 +97,7 @@ export class Storage {
     if (last.cutBytes > 0) await file.truncate(last.size)
     // The last run may have ended between a write or a rename and its sync. This run acknowledges all that it has read, so that must be durable.
     await file.datasync()
-    await syncFolder(folder)
+    await syncDirectory(folder)
     const storage = new Storage(folder, restored.id, { file, ...last }, restored.hardState)
     // Older snapshots remain if the program ended between writing a snapshot and deleting its predecessor. They are harmless.
     await removeFiles(folder, snapshots.slice(0, -1).map(snapshotName))
@@ -204,11 +197,11 @@ export class Storage {
     this.#number = number
     this.#size = content.length
     await former.close()
-    const logs = await fileNumbers(this.#folder, LOG.before, LOG.after)
+    const logs = await fileNumbers(this.#folder, LOG_PREFIX)
     await removeFiles(this.#folder, logs.filter((one) => one < number).map(logName))
-    const snapshots = await fileNumbers(this.#folder, SNAPSHOT.before, SNAPSHOT.after)
+    const snapshots = await fileNumbers(this.#folder, SNAPSHOT_PREFIX)
     await removeFiles(this.#folder, snapshots.filter((one) => one < snapshot.index).map(snapshotName))
-    await syncFolder(this.#folder)
+    await syncDirectory(this.#folder)
   }
 }
 

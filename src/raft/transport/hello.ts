@@ -1,6 +1,8 @@
 import { isIP } from 'node:net'
-import { isObject, isTexts, type Json, parseJson } from '../../cluster/text/json.ts'
-import { type NodeId, nodeId } from '../core/types.ts'
+import * as v from 'valibot'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
+import { NodeId } from '../core/types.ts'
 
 /**
  * The other end of a connection. A client only sends requests, and is not part of the group. A witness has no `cluster`.
@@ -16,10 +18,8 @@ export type Peer =
   | { readonly kind: 'client' }
 
 /** The ID of a group that `matriarchctl recover` has founded, and the IDs of the groups that it replaces. */
-export interface Replacement {
-  readonly group: string
-  readonly replaces: readonly string[]
-}
+export type Replacement = s.Output<typeof Replacement>
+const Replacement = s.lazy(() => s.object({ group: s.text, replaces: v.array(s.text) }))
 
 /** Both sides send this greeting first, unencrypted. */
 export interface Hello {
@@ -91,36 +91,35 @@ export function parseHello(received: Buffer): HelloOutcome {
   return { kind: 'hello', hello, bytes: received.subarray(0, end), rest: received.subarray(end) }
 }
 
+/** The JSON of a greeting. A client's `id` is `null`. */
+export const HelloDocument = s.lazy(() =>
+  s.object({
+    id: v.nullable(NodeId),
+    cluster: s.orAbsent(s.text),
+    ranBefore: s.mark,
+    secured: s.boolean,
+    nonce: s.text,
+    key: s.text,
+    token: s.orAbsent(s.text),
+    tokenHash: s.orAbsent(s.text),
+    callee: s.orAbsent(s.text),
+    refused: s.orAbsent(
+      v.pipe(
+        s.text,
+        v.check((address) => isIP(address) !== 0),
+      ),
+    ),
+    replacement: s.orAbsent(Replacement),
+  }),
+)
+
 function readHello(text: string): Hello | null {
-  const json = parseJson(text)
-  if (!isObject(json)) return null
-  const { id, secured, nonce, key, cluster, ranBefore, token, tokenHash, callee, refused, replacement } = json
-  if ((id !== null && typeof id !== 'string') || typeof secured !== 'boolean') return null
-  if (typeof nonce !== 'string' || typeof key !== 'string') return null
+  const document = s.read(HelloDocument, parseJson(text))
+  if (!document) return null
+  const { id, cluster, ranBefore, nonce, key, ...rest } = document
   const peer: Peer =
     id === null
       ? { kind: 'client' }
-      : {
-          kind: 'member',
-          id: nodeId(id),
-          ...(typeof cluster === 'string' && { cluster }),
-          ...(ranBefore === true && { ranBefore }),
-        }
-  return {
-    peer,
-    secured,
-    nonce: Buffer.from(nonce, 'base64'),
-    publicKey: Buffer.from(key, 'base64'),
-    ...(typeof token === 'string' && { token }),
-    ...(typeof tokenHash === 'string' && { tokenHash }),
-    ...(typeof callee === 'string' && { callee }),
-    ...(typeof refused === 'string' && isIP(refused) !== 0 && { refused }),
-    ...readReplacement(replacement),
-  }
-}
-
-function readReplacement(value: Json | undefined): Pick<Hello, 'replacement'> {
-  if (!isObject(value)) return {}
-  const { group, replaces } = value
-  return typeof group === 'string' && isTexts(replaces) ? { replacement: { group, replaces } } : {}
+      : { kind: 'member', id, ...(cluster !== undefined && { cluster }), ...(ranBefore && { ranBefore }) }
+  return { ...rest, peer, nonce: Buffer.from(nonce, 'base64'), publicKey: Buffer.from(key, 'base64') }
 }

@@ -54,7 +54,7 @@ export function connectionKeys(
 }
 
 /** Uses AES-256-GCM with a counter as the nonce, so frames cannot be changed, dropped, replayed or reordered unnoticed. */
-export class Sealer {
+export class Encryptor {
   readonly #key: Buffer
   #count = 0
 
@@ -62,15 +62,15 @@ export class Sealer {
     this.#key = key
   }
 
-  seal(plain: Buffer): Buffer {
+  encrypt(plain: Buffer): Buffer {
     const cipher = createCipheriv('aes-256-gcm', this.#key, counter(this.#count))
     this.#count += 1
     return Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()])
   }
 }
 
-/** Decrypts the frames of the other side's `Sealer`. */
-export class Opener {
+/** Decrypts the frames of the other side's `Encryptor`. */
+export class Decryptor {
   readonly #key: Buffer
   #count = 0
 
@@ -78,14 +78,14 @@ export class Opener {
     this.#key = key
   }
 
-  /** @returns `null` unless the frame was sealed with this key and is the next in order */
-  open(sealed: Buffer): Buffer | null {
-    if (sealed.length < TAG_BYTES) return null
+  /** @returns `null` unless the frame was encrypted with this key and is the next in order */
+  decrypt(encrypted: Buffer): Buffer | null {
+    if (encrypted.length < TAG_BYTES) return null
     const decipher = createDecipheriv('aes-256-gcm', this.#key, counter(this.#count), { authTagLength: TAG_BYTES })
     this.#count += 1
-    decipher.setAuthTag(sealed.subarray(sealed.length - TAG_BYTES))
+    decipher.setAuthTag(encrypted.subarray(encrypted.length - TAG_BYTES))
     try {
-      return Buffer.concat([decipher.update(sealed.subarray(0, sealed.length - TAG_BYTES)), decipher.final()])
+      return Buffer.concat([decipher.update(encrypted.subarray(0, encrypted.length - TAG_BYTES)), decipher.final()])
     } catch {
       return null
     }

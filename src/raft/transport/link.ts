@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { FrameReader, frame, PART_BYTES, Parts, TEXT_MAX, TextReader, wholeText } from './frames.ts'
 import { type Gate, refusalText } from './gate.ts'
 import { type Hello, type Peer, parseHello, printHello } from './hello.ts'
-import { connectionKeys, newEphemeral, Opener, Sealer } from './keys.ts'
+import { connectionKeys, Decryptor, Encryptor, newEphemeral } from './keys.ts'
 import { connectionErrorText } from './tls.ts'
 
 export interface LinkOptions {
@@ -43,8 +43,8 @@ export class Link {
   #wasReady = false
   #wasRefused = false
   #greetingBytes: Buffer = Buffer.alloc(0)
-  #encryptor: Sealer | null = null
-  #decryptor: Opener | null = null
+  #encryptor: Encryptor | null = null
+  #decryptor: Decryptor | null = null
   #peer: Peer = { kind: 'client' }
   /** Long messages are sent in parts as the socket drains, so that short ones such as heartbeats can pass between the parts. */
   #longTexts: Parts[] = []
@@ -123,7 +123,7 @@ export class Link {
   }
 
   #write(body: Buffer): void {
-    this.#options.socket.write(frame(this.#encryptor ? this.#encryptor.seal(body) : body))
+    this.#options.socket.write(frame(this.#encryptor ? this.#encryptor.encrypt(body) : body))
   }
 
   #onData(bytes: Buffer): void {
@@ -135,7 +135,7 @@ export class Link {
     this.#greetingBytes = Buffer.concat([this.#greetingBytes, bytes])
     const outcome = parseHello(this.#greetingBytes)
     if (outcome.kind === 'more') return
-    if (this.#turnAway(outcome.kind === 'hello' ? outcome.hello : null)) return
+    if (this.#refuseAtGate(outcome.kind === 'hello' ? outcome.hello : null)) return
     // The acceptor answers even a refused greeting, so that the other side can log what does not match.
     if (this.#options.side === 'acceptor') this.#options.socket.write(this.#ownHello)
     if (outcome.kind === 'refused') {
@@ -152,7 +152,7 @@ export class Link {
   }
 
   /** Refuses a caller that the gate does not admit. The answer has no node ID, because that would open other gates. */
-  #turnAway(hello: Hello | null): boolean {
+  #refuseAtGate(hello: Hello | null): boolean {
     const { socket, side, gate } = this.#options
     const source = socket.remoteAddress ?? ''
     if (side === 'initiator' || !gate || gate.admits(source, hello)) return false
@@ -190,8 +190,8 @@ export class Link {
           : { initiator: bytes, acceptor: this.#ownHello }
       try {
         const keys = connectionKeys(secret, this.#ephemeralKey, hello.publicKey, greetings)
-        this.#encryptor = new Sealer(side === 'initiator' ? keys.fromInitiator : keys.fromAcceptor)
-        this.#decryptor = new Opener(side === 'initiator' ? keys.fromAcceptor : keys.fromInitiator)
+        this.#encryptor = new Encryptor(side === 'initiator' ? keys.fromInitiator : keys.fromAcceptor)
+        this.#decryptor = new Decryptor(side === 'initiator' ? keys.fromAcceptor : keys.fromInitiator)
       } catch {
         return 'its key cannot be used'
       }
@@ -208,8 +208,8 @@ export class Link {
       this.close('it sent something that is no message')
       return
     }
-    for (const sealed of frames) {
-      const body = this.#decryptor ? this.#decryptor.open(sealed) : sealed
+    for (const encrypted of frames) {
+      const body = this.#decryptor ? this.#decryptor.decrypt(encrypted) : encrypted
       if (body === null) {
         this.close(this.#state === 'proving' ? 'its raft.password is another one' : 'a message was tampered with')
         return

@@ -8,18 +8,17 @@ import type { Log } from '../../ports/log.ts'
 import type { Message } from '../core/types.ts'
 import { addressOf } from '../replica/identity.ts'
 import { Caller } from './caller.ts'
-import { ThrottledProblemLog } from './complaints.ts'
 import { Gate, type Listing } from './gate.ts'
 import type { Hello, Peer, Replacement } from './hello.ts'
 import { Link } from './link.ts'
-import { UnauthenticatedSockets } from './strangers.ts'
+import { ThrottledProblemLog } from './problem-log.ts'
 import { connectTls, TlsAcceptor } from './tls.ts'
 import type { RaftCredentials } from './trust.ts'
+import { UnauthenticatedSockets } from './unauthenticated.ts'
 import { parsePacket, printPacket } from './wire.ts'
 
 export interface MeshOptions extends RaftCredentials {
   readonly self: Peer
-  readonly secret: Buffer | null
   /** Without a password or TLS, only these may connect. */
   readonly listing?: Listing
   readonly clock: Clock
@@ -103,13 +102,11 @@ export class Mesh {
     this.#server = server
     return new Promise((resolve) => {
       server.once('error', (error) => resolve(error.message))
-      const done = (): void => {
+      server.listen({ port, host: host ?? undefined }, () => {
         server.removeAllListeners('error')
         server.on('error', (error) => this.#options.log.error(`raft: ${error.message}`))
         resolve(null)
-      }
-      if (host === null) server.listen(port, done)
-      else server.listen(port, host, done)
+      })
     })
   }
 

@@ -7,7 +7,7 @@ import { type JsonObject } from '../../cluster/text/json.ts'
 import { type Message, nodeId } from '../core/types.ts'
 import { FrameReader, frame, Parts, TextReader, wholeText } from './frames.ts'
 import { type Peer, parseHello, printHello } from './hello.ts'
-import { connectionKeys, newEphemeral, Opener, Sealer, stretchPassword } from './keys.ts'
+import { connectionKeys, Decryptor, Encryptor, newEphemeral, stretchPassword } from './keys.ts'
 import { Mesh } from './mesh.ts'
 import type { TlsFiles } from './tls-files.ts'
 import { parsePacket, printPacket } from './wire.ts'
@@ -125,13 +125,13 @@ test('a frame that was changed, left out or repeated is not accepted', async () 
   const greetings = { initiator: Buffer.from('a'), acceptor: Buffer.from('b') }
   const keys = connectionKeys(secret, a, b.publicKey, greetings)
   assert.deepEqual(connectionKeys(secret, b, a.publicKey, greetings), keys)
-  const sealer = new Sealer(keys.fromInitiator)
-  const [first, second] = [sealer.seal(Buffer.from('1')), sealer.seal(Buffer.from('2'))]
-  assert.equal(new Opener(keys.fromInitiator).open(second), null)
-  assert.equal(new Opener(keys.fromAcceptor).open(first), null)
-  const opener = new Opener(keys.fromInitiator)
-  assert.equal(opener.open(first)?.toString(), '1')
-  assert.equal(opener.open(first), null)
+  const sealer = new Encryptor(keys.fromInitiator)
+  const [first, second] = [sealer.encrypt(Buffer.from('1')), sealer.encrypt(Buffer.from('2'))]
+  assert.equal(new Decryptor(keys.fromInitiator).decrypt(second), null)
+  assert.equal(new Decryptor(keys.fromAcceptor).decrypt(first), null)
+  const opener = new Decryptor(keys.fromInitiator)
+  assert.equal(opener.decrypt(first)?.toString(), '1')
+  assert.equal(opener.decrypt(first), null)
   assert.notDeepEqual(connectionKeys(await stretchPassword('other'), a, b.publicKey, greetings), keys)
 })
 

@@ -4,7 +4,7 @@
  */
 
 import * as v from 'valibot'
-import { isCount, isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { Body, type Message, NodeId } from '../core/types.ts'
 
@@ -22,7 +22,7 @@ export type Packet =
   | { readonly kind: 'relay'; readonly message: Message; readonly group?: string | undefined }
 
 /**
- * The JSON has one-letter keys: `r` is a Raft message and `v` a relayed one, `q` and `a` are the number of a request and of its answer, `b` is their
+ * The JSON has one-letter keys: `r` is a Raft message and `v` a relayed one (inside an empty request), `q` and `a` are the number of a request and of its answer, `b` is their
  * body, and `g` is the sender's group ID.
  */
 export function printPacket(packet: Packet): string {
@@ -33,7 +33,6 @@ export function printPacket(packet: Packet): string {
     }
     case 'relay': {
       const { from, to, term, body } = packet.message
-      // A relayed message is disguised as a request, which an older release answers as unknown. Any other form would make that release hang up.
       return JSON.stringify({ q: 0, b: {}, v: [from, to, term, body], g: packet.group })
     }
     case 'request':
@@ -43,25 +42,30 @@ export function printPacket(packet: Packet): string {
   }
 }
 
+export const PacketDocument = s.lazy(() =>
+  s.object({
+    r: s.or(s.json, null),
+    v: s.orNull(v.array(s.json)),
+    q: s.orNull(s.count),
+    a: s.orNull(s.count),
+    b: s.orNull(s.jsonObject),
+    g: s.orNull(s.text),
+  }),
+)
+
 /** @returns `null` for a text that no version of this program sends */
 export function parsePacket(text: string): Packet | null {
-  const json = parseJson(text)
-  if (!isObject(json)) return null
-  const { r, v: relayed, q, a, b, g } = json
-  const sender = typeof g === 'string' ? { group: g } : {}
-  if (Array.isArray(relayed)) {
-    const message = parseMessage(relayed)
-    return message && { kind: 'relay', message, ...sender }
-  }
-  if (isObject(b) && isCount(q)) return { kind: 'request', number: q, body: b, ...sender }
-  if (isObject(b) && isCount(a)) return { kind: 'answer', number: a, body: b }
-  const message = parseMessage(r)
-  return message && { kind: 'raft', message, ...sender }
+  const { r, v: relayed, q, a, b, g } = s.readFields(PacketDocument, parseJson(text))
+  const sender = g === null ? {} : { group: g }
+  if (!relayed && b && q !== null) return { kind: 'request', number: q, body: b, ...sender }
+  if (!relayed && b && a !== null) return { kind: 'answer', number: a, body: b }
+  const message = parseMessage(relayed ?? r)
+  return message && { kind: relayed ? 'relay' : 'raft', message, ...sender }
 }
 
 const Envelope = s.lazy(() => v.tuple([NodeId, NodeId, s.count, Body]))
 
-function parseMessage(json: Json | undefined): Message | null {
+function parseMessage(json: Json): Message | null {
   const envelope = s.read(Envelope, json)
   if (!envelope) return null
   const [from, to, term, body] = envelope

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { test } from 'node:test'
-import { UnauthenticatedSockets } from './strangers.ts'
+import { UnauthenticatedSockets } from './unauthenticated.ts'
 
 function socketFrom(remoteAddress: string, remotePort: number): Socket {
   const socket = Object.assign(new EventEmitter(), { remoteAddress, remotePort, destroyed: false })

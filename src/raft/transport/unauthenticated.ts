@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net'
 
-export interface StrangerLimits {
+export interface SocketLimits {
   readonly all: number
   readonly ofOneAddress: number
 }
 
-const LIMITS: StrangerLimits = { all: 128, ofOneAddress: 32 }
+const LIMITS: SocketLimits = { all: 128, ofOneAddress: 32 }
 
 /**
  * Limits the connections that have not authenticated yet. A new one always gets room, because the oldest connection of the address that has
@@ -13,11 +13,11 @@ const LIMITS: StrangerLimits = { all: 128, ofOneAddress: 32 }
  * count.
  */
 export class UnauthenticatedSockets {
-  readonly #limits: StrangerLimits
+  readonly #limits: SocketLimits
   /** Oldest first. */
   readonly #sockets = new Map<string, Socket>()
 
-  constructor(limits: StrangerLimits = LIMITS) {
+  constructor(limits: SocketLimits = LIMITS) {
     this.#limits = limits
   }
 

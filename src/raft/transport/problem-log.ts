@@ -9,8 +9,7 @@ const SUBJECTS_MAX = 200
 interface LoggedProblem {
   readonly text: string
   readonly at: Instant
-  /** It was logged as a warning, and not as info. */
-  readonly isLoud: boolean
+  readonly isWarning: boolean
   /** When the problem began, even if its text has changed since. */
   readonly since: Instant
 }
@@ -31,11 +30,11 @@ export class ThrottledProblemLog {
     const now = this.#clock.now()
     const last = this.#logged.get(subject)
     const since = last?.since ?? now
-    const isLoud = elapsedMs(since, now) >= patienceMs
-    if (last && last.text === text && last.isLoud === isLoud && elapsedMs(last.at, now) < AGAIN_AFTER_MS) return
+    const isWarning = elapsedMs(since, now) >= patienceMs
+    if (last && last.text === text && last.isWarning === isWarning && elapsedMs(last.at, now) < AGAIN_AFTER_MS) return
     if (this.#logged.size >= SUBJECTS_MAX) this.#logged.clear()
-    this.#logged.set(subject, { text, at: now, isLoud, since })
-    if (isLoud) this.#log.warning(text)
+    this.#logged.set(subject, { text, at: now, isWarning, since })
+    if (isWarning) this.#log.warning(text)
     else this.#log.info(text)
   }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
-import { ThrottledProblemLog } from './complaints.ts'
+import { ThrottledProblemLog } from './problem-log.ts'
 
 function notebook() {
   const lines: string[] = []
