@@ -2,12 +2,14 @@
  * A clone or a standby cluster has the system identifier of its source, so a backup tool would let it write into its source's repository. Such a copy
  * must therefore first be listed in the repository as a writer. This file reads the facts for that decision (core/writers.ts) and adds the entry.
  */
+
 import { readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { parseInteger } from '../cluster/text/values.ts'
 import { ARCHIVE_GUARD, readCopyMark, readLineage } from '../pg-tools/copy-mark.ts'
 import type { Repository } from './core/repository.ts'
+import { timelineOfFile } from './core/wal-archive.ts'
 import {
   type ArchiveUse,
   type Claimant,
@@ -30,9 +32,8 @@ export async function archiveUse(
   const listed = await archive.list(
     repository,
     ({ name, archivedMs }) => {
-      // The names of WAL segments and history files begin with their timeline, in eight hexadecimal digits.
-      if (!/^[0-9A-F]{8}/.test(name)) return
-      const timeline = Number.parseInt(name.slice(0, 8), 16)
+      const timeline = timelineOfFile(name)
+      if (timeline === null) return
       use.lastWriteMs = Math.max(use.lastWriteMs, archivedMs)
       use.lowestTimeline = Math.min(use.lowestTimeline, timeline)
       use.highestTimeline = Math.max(use.highestTimeline, timeline)
@@ -61,7 +62,6 @@ async function readEndedWriter(guard: string): Promise<Pick<Claimant, 'endedWrit
  * copy of another cluster.
  */
 export async function readClaimant(dataDir: string, parameters: JsonObject): Promise<Claimant | null> {
-  // The copy mark is a record in the data directory that these data are a copy of another cluster.
   const mark = await readCopyMark(dataDir)
   if (!mark) return null
   const command = parameters['archive_command']
@@ -70,7 +70,7 @@ export async function readClaimant(dataDir: string, parameters: JsonObject): Pro
     mark,
     ...(await readLineage(dataDir)),
     ...(guardScript === undefined ? {} : await readEndedWriter(guardScript)),
-    isGuarded: guardScript !== undefined,
+    holdsWalBack: guardScript !== undefined,
     archiveTimeoutMs: 1000 * (parseInteger(parameters['archive_timeout'], 's') ?? 0),
   }
 }
@@ -88,7 +88,7 @@ const bidOf = (id: string): string => id.split('').toReversed().join('')
 export class RepositoryClaim {
   readonly #now: () => number
   /** The writers and bids that the last `examine` found, without this cluster's own bid. */
-  #others: readonly string[] = []
+  #otherWriters: readonly string[] = []
   /** The last listing of the writers and the archive, and since when it has been the same. */
   #lastListing = { state: '', since: 0 }
 
@@ -99,7 +99,7 @@ export class RepositoryClaim {
 
   /**
    * Decides whether this cluster may write to the repository, without writing anything. The archive is listed only if the list of writers does not
-   * settle that. `unchangedMs` then says for how long no other cluster has been seen to write.
+   * settle that.
    */
   async examine(tool: ClaimTool, given: ClaimInput, signal: AbortSignal): Promise<WriterVerdict> {
     const unreadable = (reason: string): WriterVerdict => ({
@@ -109,7 +109,7 @@ export class RepositoryClaim {
     const listed = await tool.writers.list(signal)
     if (typeof listed === 'string') return unreadable(listed)
     const writers = listed.filter((id) => id !== bidOf(given.mark.id))
-    this.#others = writers
+    this.#otherWriters = writers
     const facts = { ...given, writers, isPathPerVersion: tool.name === 'wal-g' }
     const claim = judgeRepositoryClaim({ ...facts, unchangedMs: 0 })
     if (claim.kind !== 'needs listing') return claim
@@ -130,7 +130,7 @@ export class RepositoryClaim {
     const listed = bid.kind === 'failed' ? bid.reason : await writers.list(signal)
     if (typeof listed === 'string') return `the repository cannot be written to: ${listed}`
     // An entry that `examine` has not seen, other than this cluster's own bid, comes from a rival.
-    if (listed.some((one) => one !== bidOf(id) && !this.#others.includes(one)))
+    if (listed.some((one) => one !== bidOf(id) && !this.#otherWriters.includes(one)))
       return 'another cluster has claimed the repository at the same time: give this cluster a repository of its own'
     const added = await writers.add(id, signal)
     return added.kind === 'failed' ? `the repository cannot be written to: ${added.reason}` : null

@@ -157,7 +157,8 @@ class Site {
       facts: () => facts,
       runTask: (name) => tasks.run(name),
       tool: () => this.#tool,
-      claimant: async () => mark && { mark, timelines: [1, 2], promotedMs: null, isGuarded: true, archiveTimeoutMs: 1 },
+      claimant: async () =>
+        mark && { mark, timelines: [1, 2], promotedMs: null, holdsWalBack: true, archiveTimeoutMs: 1 },
       recordWriterRefusal: async () => {},
       reader: { read: (...args) => new ArchiveReader().read(...args), lastCommit: async () => null },
       archiveWal: async () => null,

@@ -3,9 +3,6 @@
  * 1. lists the backup repository, and checks that it is this cluster's;
  * 2. on the leader, checks the WAL archive to find the recovery window, the times to which a restore is possible;
  * 3. makes the backup, or else the restore test, that is requested or due.
- *
- * A cluster that began as a copy of another one has the same system identifier, and could write into that cluster's repository. So it has a file with
- * a random ID, its "copy mark", and must first "claim" the repository, by entering that ID into the repository's list of writers.
  */
 import { TASKS } from '../cluster/background-tasks.ts'
 import type { MemberProblems, Observed } from '../cluster/reports/member-problem.ts'
@@ -19,39 +16,27 @@ import type { Archiving } from '../cluster/wal/archiving.ts'
 import type { Lsn } from '../cluster/wal/lsn.ts'
 import type { Timeline } from '../cluster/wal/timeline.ts'
 import type { BackupApi, BackupFigures, BackupWork } from '../ports/backups.ts'
-import type { Budget, Clock } from '../ports/clock.ts'
-import type { Log } from '../ports/log.ts'
+import type { Budget } from '../ports/clock.ts'
 import type { RequestAnswer } from '../ports/request-answer.ts'
 import { type Job, type RunTask, type TaskOutcome } from '../ports/scheduler.ts'
 import type { ArchiveReader } from './archive-reader.ts'
-import { RepositoryClaim } from './claim.ts'
-import { dueBackup, dueTest, isLeftToStandby, OTHER_HOST_GRACE_MS, repositoryMismatch } from './core/due.ts'
-import { backupReport, type RequestedWork } from './core/report.ts'
+import { dueBackup, dueTest, isLeftToStandby, OTHER_HOST_GRACE_MS } from './core/due.ts'
+import { backupReport, type Failure, type RequestedWork, type Work } from './core/report.ts'
 import type { Backup, BackupType, Repository } from './core/repository.ts'
 import { soundBackups } from './core/sound.ts'
-import { pgBackRestNeeded } from './core/tool-versions.ts'
 import { withoutEarlyArrivals } from './core/wal-archive.ts'
 import { type ReplayGoal, replayGoal } from './core/window.ts'
-import { type Claimant, withInherited } from './core/writers.ts'
+import { type OpenerFacts, type OpenerParts, RepositoryOpener } from './open-repository.ts'
 import type { StorageKeeper } from './storage/keeper.ts'
 import type { TestOutcome } from './test-restore.ts'
 import type { BackupSource, BackupTool } from './tools/port.ts'
 import { GAP_PATIENCE_MS, WindowWatch } from './window-watch.ts'
 
 /** What the agent knows at this moment. */
-export interface BackupFacts {
+export interface BackupFacts extends OpenerFacts {
   readonly scope: string
-  readonly plan: BackupPlan | null
-  /** This member is the leader and its server accepts writes, so it makes the backups. */
-  readonly leads: boolean
   /** Whether this member is the one that runs the restore tests and makes the backups of `from_standby`. That is a replica if the cluster has one. */
   readonly tests: boolean
-  readonly source: BackupSource
-  readonly systemIdentifier: string | null
-  /** The system identifier that the cluster had before an upgrade in place or its rollback. */
-  readonly formerSystemIdentifier?: string | null
-  /** For example `15`. */
-  readonly major: string
   /** It is `null` if this server does not archive. */
   readonly archiving: Archiving | null
   /** The oldest segment that the leader has not archived, as it has last published. */
@@ -63,19 +48,13 @@ export interface BackupFacts {
   readonly binDir: string
 }
 
-export interface KeeperParts {
-  readonly clock: Clock
-  readonly log: Log
+export interface SchedulerParts extends OpenerParts {
   readonly problems: MemberProblems
   readonly facts: () => BackupFacts
   readonly runTask: RunTask
   /** Maintains the tool's configuration file, on every member. */
   readonly storage?: StorageKeeper
   readonly tool: (plan: BackupPlan, scope: string) => BackupTool
-  /** @returns this cluster's copy mark and timelines, which a claim needs, or `null` if it did not begin as a copy of another cluster */
-  readonly claimant: () => Promise<Claimant | null>
-  /** Records in the data directory whether this copy of another cluster was refused as a writer of the repository. */
-  readonly recordWriterRefusal: (isRefused: boolean) => Promise<void>
   readonly reader: Pick<ArchiveReader, 'read' | 'lastCommit'>
   /** @returns the reason why the WAL written so far is not in the archive, or `null` if it is */
   readonly archiveWal: (signal: AbortSignal) => Promise<string | null>
@@ -100,9 +79,6 @@ const NOT_RUN_PAUSE_MS = 3_600_000
 /** pgBackRest before 2.41 cannot store the result of a test. Without this pause, the test would be repeated all the time. */
 const UNSTORED_PAUSE_MS = 7 * 86_400_000
 
-/** How often a copy of another cluster rewrites its entry in the repository's list of writers. */
-const WRITER_ENTRY_RENEW_MS = 86_400_000
-
 const CANCELLED = 'cancelled: the member has changed its role, or is stopping'
 const NOT_ARCHIVING =
   'archive_mode is not in effect or archive_command does nothing, and a backup cannot be restored without its WAL. Set them, then run matriarchctl restart --pending'
@@ -113,13 +89,23 @@ interface TestTrouble {
   readonly retryAt: Instant
 }
 
-/** The work that is running. `look` means listing the repository, and is also the name that the REST API shows for that. */
+/** The work that is running. */
 interface Task {
-  readonly work: BackupWork | 'look'
+  readonly work: Work
   readonly sinceMs: number
   readonly abort: AbortController
-  /** The task began while this member was the leader. */
-  readonly leads: boolean
+  readonly beganAsLeader: boolean
+}
+
+/** What the stages of one run share. */
+interface Run {
+  readonly facts: BackupFacts
+  readonly plan: BackupPlan
+  readonly tool: BackupTool
+  /** The work that a user has asked for, or `null` for a scheduled run. */
+  readonly requested: BackupWork | null
+  readonly setTask: (work: BackupWork) => void
+  readonly signal: AbortSignal
 }
 
 /**
@@ -127,23 +113,20 @@ interface Task {
  * so a new leader needs nothing from the old one.
  */
 export class BackupScheduler implements BackupApi {
-  readonly #parts: KeeperParts
+  readonly #parts: SchedulerParts
   readonly #meter: ProgressMeter
   readonly #windowWatch: WindowWatch
-  readonly #claim: RepositoryClaim
-  #writerEntryRenewedMs = 0
+  readonly #opener: RepositoryOpener
   #task: Task | null = null
-  /** The state of the last work that a user requested, for the report. */
-  #requested: RequestedWork | null = null
+  #lastRequest: RequestedWork | null = null
   /** At the last check of its role, this member had backups to make or to test. */
   #hadDuty = false
   /** Work that a user has requested and that no run has begun yet. */
   #pendingRequest: BackupWork | null = null
   #repository: Repository | null = null
-  /** When the repository was last listed. */
   #listedMs: number | null = null
-  /** The last failure, for the report. `#hasRunFailed` says whether the current run has failed, and so is followed by a backoff. */
-  #failure: { readonly work: BackupWork | 'look'; readonly atMs: number; readonly reason: string } | null = null
+  #lastFailure: Failure | null = null
+  /** A run that has failed is followed by a backoff. */
   #hasRunFailed = false
   /** When this cluster may take the repository over from its former writer. It is set only if the current run found that it has to wait. */
   #takeOverDueMs: number | undefined
@@ -159,10 +142,10 @@ export class BackupScheduler implements BackupApi {
   /** The number of failures since the agent started, for the metrics. */
   #failures = 0
 
-  constructor(parts: KeeperParts) {
+  constructor(parts: SchedulerParts) {
     this.#parts = parts
     this.#meter = new ProgressMeter(parts.clock)
-    this.#claim = new RepositoryClaim(() => parts.clock.now())
+    this.#opener = new RepositoryOpener(parts)
     this.#windowWatch = new WindowWatch(parts.clock, parts.reader)
   }
 
@@ -190,7 +173,8 @@ export class BackupScheduler implements BackupApi {
     if (!leads && this.#windowWatch.window) this.#forgetWindow(null)
     const work = this.#task?.work
     // A backup is cancelled when this member gains or loses the lead. A restore test or a listing goes on while the member has any duty.
-    if (!hasDuty || (leads !== this.#task?.leads && work !== 'test' && work !== 'look')) this.#task?.abort.abort()
+    if (!hasDuty || (leads !== this.#task?.beganAsLeader && work !== 'test' && work !== 'look'))
+      this.#task?.abort.abort()
     // A new key starts a run at once. So a corrected `backup` section, a promotion or the restart that turns archiving on does not wait for the
     // backoff.
     return hasDuty ? JSON.stringify([plan, leads, leads && [timeline, archiving === null]]) : null
@@ -209,7 +193,7 @@ export class BackupScheduler implements BackupApi {
     if (this.#task && this.#task.work !== 'look')
       return { ok: false, text: `${WORK_NAMES[this.#task.work]} is under way` }
     this.#pendingRequest = work
-    this.#requested = { work, state: 'running', reason: null }
+    this.#lastRequest = { work, state: 'running', reason: null }
     // So `#adaptToRole` clears up after the request if the member turns out to have no duty.
     this.#hadDuty = true
     void this.#parts.runTask('backups')
@@ -236,13 +220,13 @@ export class BackupScheduler implements BackupApi {
       stanza: plan.stanza ?? scope,
       plan,
       leads,
-      nowMs: this.#parts.clock.wallMs(),
+      nowMs: clock.wallMs(),
       repository: this.#repository,
-      askedMs: this.#listedMs,
+      listedMs: this.#listedMs,
       running: this.#task && this.#task.work !== 'look' ? { work: this.#task.work, sinceMs: this.#task.sinceMs } : null,
       progress: this.#meter.current,
-      requested: this.#requested,
-      failure: this.#failure,
+      requested: this.#lastRequest,
+      failure: this.#lastFailure,
       archiving,
       window: this.#windowWatch.window,
       wal: this.#windowWatch.verdict,
@@ -270,12 +254,12 @@ export class BackupScheduler implements BackupApi {
   #clearState(): void {
     this.#repository = null
     this.#listedMs = null
-    this.#failure = null
+    this.#lastFailure = null
     this.#testTrouble = null
     this.#expiryTrouble = null
     this.#isMadeElsewhere = false
     if (this.#pendingRequest !== null)
-      this.#requested = { work: this.#pendingRequest, state: 'failed', reason: CANCELLED }
+      this.#lastRequest = { work: this.#pendingRequest, state: 'failed', reason: CANCELLED }
     this.#pendingRequest = null
     this.#parts.problems.report('backup_fails', null)
     this.#forgetWindow(null)
@@ -293,8 +277,8 @@ export class BackupScheduler implements BackupApi {
     const { plan } = facts
     if (!plan) return {}
     const abort = new AbortController()
-    const setTask = (work: Task['work']): void => {
-      this.#task = { work, sinceMs: clock.wallMs(), abort, leads: facts.leads }
+    const setTask = (work: Work): void => {
+      this.#task = { work, sinceMs: clock.wallMs(), abort, beganAsLeader: facts.leads }
     }
     const requestedWork = this.#pendingRequest
     setTask(requestedWork ?? 'look')
@@ -303,7 +287,8 @@ export class BackupScheduler implements BackupApi {
     this.#takeOverDueMs = undefined
     const failuresBefore = this.#failures
     try {
-      await this.#step(facts, plan, requestedWork, setTask, abort.signal)
+      const tool = this.#parts.tool(plan, facts.scope)
+      await this.#runStages({ facts, plan, tool, requested: requestedWork, setTask, signal: abort.signal })
     } catch (error) {
       this.#reportFailure(this.#task?.work ?? 'look', errorText(error))
     } finally {
@@ -312,11 +297,11 @@ export class BackupScheduler implements BackupApi {
     }
     // Requested work has failed if it was cancelled, if this run has counted a failure, or if the restore test has found the backup bad.
     if (requestedWork !== null) {
-      const failure = this.#failures > failuresBefore ? (this.#failure?.reason ?? null) : null
+      const failure = this.#failures > failuresBefore ? (this.#lastFailure?.reason ?? null) : null
       const reason = abort.signal.aborted
         ? CANCELLED
         : (failure ?? (requestedWork === 'test' ? this.#testFailure() : null))
-      this.#requested = { work: requestedWork, state: reason === null ? 'done' : 'failed', reason }
+      this.#lastRequest = { work: requestedWork, state: reason === null ? 'done' : 'failed', reason }
     }
     return this.#outcome(plan, abort.signal.aborted)
   }
@@ -334,7 +319,7 @@ export class BackupScheduler implements BackupApi {
     const isMadeByOthers = this.#isExternal(plan) || plan.isFromStandby === true
     // If nothing is due, the wait lasts until the next backup. A backup that is due already begins at once, unless another host makes it.
     const waitMs = due?.kind === 'nothing' ? due.next.atMs - nowMs : isMadeByOthers ? everyMs : 0
-    // While the recovery window does not reach the present (`isUnsettled`), the archive is checked again sooner.
+    // While the recovery window does not reach the present, the archive is checked again sooner.
     return { nextMs: Math.min(waitMs, this.#windowWatch.isUnsettled ? GAP_PATIENCE_MS : everyMs) }
   }
 
@@ -344,81 +329,20 @@ export class BackupScheduler implements BackupApi {
     return newest ? (newest.test?.problem ?? null) : 'there is no backup to test'
   }
 
-  /**
-   * The stages of one run:
-   * 1. List the repository.
-   * 2. Make the backup that is requested or due, if that is this member's job. A backup that succeeds or fails ends the run.
-   * 3. On the leader, expire the backups that a standby's backup has superseded.
-   * 4. Report an overdue backup of the repository's host, which also ends the run.
-   * 5. Make the restore test that is requested or due.
-   * @param setTask records which work is running now
-   */
-  async #step(
-    facts: BackupFacts,
-    plan: BackupPlan,
-    requestedWork: BackupWork | null,
-    setTask: (work: BackupWork) => void,
-    signal: AbortSignal,
-  ): Promise<void> {
+  async #runStages(run: Run): Promise<void> {
+    const { facts, plan, requested, signal } = run
     const { clock, log } = this.#parts
-    const tool = this.#parts.tool(plan, facts.scope)
-    const repository = await this.#list(tool, facts, signal, requestedWork === null)
+    // Requested work should not wait for the listing of a large archive.
+    const repository = await this.#list(run, { checksArchive: requested === null })
     if (!repository || signal.aborted) return
-    // The `verdict` of the last check of the WAL archive says which backups can be restored. A gap in the archive can make a new backup due.
-    const due = dueBackup(plan, repository, clock.wallMs(), this.#windowWatch.verdict)
-    const type: BackupType | null =
-      requestedWork === 'full' || requestedWork === 'incremental'
-        ? requestedWork
-        : due.kind === 'backup'
-          ? due.type
-          : null
-    // With `from_standby`, a scheduled backup is left to the member that runs the restore tests. That is the leader if there is no replica.
-    const isForStandby = requestedWork === null && isLeftToStandby(plan, repository, clock.wallMs())
-    // A replica that has replayed nothing since the newest backup is stuck. It would back up the same state again and again, and each backup would
-    // look fresh.
-    const isStuck = facts.replayedLsn !== null && facts.replayedLsn <= (repository.backups.at(-1)?.stopLsn ?? 0)
-    const isThisMembersJob = isForStandby ? facts.tests && !isStuck : facts.leads
-    if (
-      isThisMembersJob &&
-      type !== null &&
-      requestedWork !== 'test' &&
-      !(this.#isExternal(plan) && requestedWork === null)
-    ) {
-      // No backup is taken until `archive_mode` is in effect, because it could not be restored without its WAL.
-      if (facts.leads && this.#parts.facts().archiving === null) return this.#reportFailure('look', NOT_ARCHIVING)
-      setTask(type)
-      log.info(`${WORK_NAMES[type]} begins`)
-      const { report } = this.#meter
-      report(tool.name)
-      if (facts.leads) await this.#parts.awaitCheckpoint(signal)
-      if (signal.aborted) return
-      const outcome = await tool.backup(type, facts.source, signal, (amount) => report(tool.name, amount))
-      this.#meter.end()
-      if (signal.aborted) return
-      if (outcome.kind === 'failed') return this.#reportFailure(type, withBrokenRepository(outcome.reason, repository))
-      this.#isMadeElsewhere = outcome.kind === 'elsewhere'
-      if (outcome.kind === 'done') {
-        log.info(`${WORK_NAMES[type]} is done`)
-        if (facts.leads) await this.#expire(tool, plan, signal)
-        if (!(await this.#list(tool, facts, signal))) return
-        return this.#reportSuccess()
-      }
+    const type = this.#backupToMake(run, repository)
+    if (type !== null) {
+      if ((await this.#backUp(run, repository, type)) === 'ended') return
       log.info('Only the host of the repository makes backups')
-      if (requestedWork !== null)
+      if (requested !== null)
         return this.#reportFailure(type, 'only the host of the repository makes backups: begin it there')
     }
-    // With `from_standby`, a backup ends before its WAL is archived, and cannot be restored until then. So the leader expires older backups only once
-    // the archive has the WAL of the newest one.
-    const label = repository.backups.at(-1)?.label ?? ''
-    if (
-      plan.isFromStandby &&
-      facts.leads &&
-      label !== this.#expiredFor &&
-      this.#windowWatch.verdict?.restorable.has(label)
-    ) {
-      await this.#expire(tool, plan, signal)
-      if (this.#expiryTrouble === null) this.#expiredFor = label
-    }
+    if (plan.isFromStandby && facts.leads) await this.#expireAfterStandbyBackup(run, repository)
     // If the repository's host makes the backups, this member only reports one that is late by more than a grace period.
     const overdue = this.#isExternal(plan) ? dueBackup(plan, repository, clock.wallMs() - OTHER_HOST_GRACE_MS) : null
     if (overdue?.kind === 'backup')
@@ -426,16 +350,69 @@ export class BackupScheduler implements BackupApi {
         overdue.type,
         `the host of the repository has not made the one that was due at ${printUtcSeconds(overdue.sinceMs)}`,
       )
-    const newest = repository.backups.at(-1) ?? null
-    const isTooEarly = this.#testTrouble !== null && clock.now() < this.#testTrouble.retryAt
-    const planned = facts.tests && !isTooEarly ? dueTest(plan, repository, clock.wallMs()) : null
-    const candidate = requestedWork === 'test' ? newest : planned
-    if (candidate) {
-      setTask('test')
-      this.#testTrouble = await this.#test(tool, repository, candidate, requestedWork !== null, signal)
-      if (signal.aborted || !(await this.#list(tool, facts, signal))) return
+    const backup = this.#backupToTest(run, repository)
+    if (backup) {
+      run.setTask('test')
+      this.#testTrouble = await this.#test(run, repository, backup)
+      if (signal.aborted || !(await this.#list(run))) return
     }
     this.#reportSuccess()
+  }
+
+  /** The backup that is requested or due, if it is this member's job. */
+  #backupToMake({ facts, plan, requested }: Run, repository: Repository): BackupType | null {
+    if (requested !== null) return requested !== 'test' && facts.leads ? requested : null
+    const nowMs = this.#parts.clock.wallMs()
+    const due = dueBackup(plan, repository, nowMs, this.#windowWatch.verdict)
+    if (due.kind !== 'backup' || this.#isExternal(plan)) return null
+    if (!isLeftToStandby(plan, repository, nowMs)) return facts.leads ? due.type : null
+    // A replica that has replayed nothing since the newest backup would back up the same state again and again, and each backup would look fresh.
+    const isStuck = facts.replayedLsn !== null && facts.replayedLsn <= (repository.backups.at(-1)?.stopLsn ?? 0)
+    return facts.tests && !isStuck ? due.type : null
+  }
+
+  #backupToTest({ facts, plan, requested }: Run, repository: Repository): Backup | null {
+    if (requested === 'test') return repository.backups.at(-1) ?? null
+    const { clock } = this.#parts
+    const isTooEarly = this.#testTrouble !== null && clock.now() < this.#testTrouble.retryAt
+    return facts.tests && !isTooEarly ? dueTest(plan, repository, clock.wallMs()) : null
+  }
+
+  /** Makes the backup and reports its result, which ends the run, unless the tool answers that backups are made `elsewhere`. */
+  async #backUp(run: Run, repository: Repository, type: BackupType): Promise<'ended' | 'elsewhere'> {
+    const { facts, tool, signal } = run
+    const { log } = this.#parts
+    if (facts.leads && this.#parts.facts().archiving === null) {
+      this.#reportFailure('look', NOT_ARCHIVING)
+      return 'ended'
+    }
+    run.setTask(type)
+    log.info(`${WORK_NAMES[type]} begins`)
+    const { report } = this.#meter
+    report(tool.name)
+    if (facts.leads) await this.#parts.awaitCheckpoint(signal)
+    if (signal.aborted) return 'ended'
+    const outcome = await tool.backup(type, facts.source, signal, (amount) => report(tool.name, amount))
+    this.#meter.end()
+    if (signal.aborted) return 'ended'
+    if (outcome.kind === 'failed') {
+      this.#reportFailure(type, withBrokenRepository(outcome.reason, repository))
+      return 'ended'
+    }
+    this.#isMadeElsewhere = outcome.kind === 'elsewhere'
+    if (this.#isMadeElsewhere) return 'elsewhere'
+    log.info(`${WORK_NAMES[type]} is done`)
+    if (facts.leads) await this.#expire(run)
+    if (await this.#list(run)) this.#reportSuccess()
+    return 'ended'
+  }
+
+  /** A standby's backup ends before its WAL is archived, and cannot be restored until then. So older backups are kept until the archive has that WAL. */
+  async #expireAfterStandbyBackup(run: Run, { backups }: Repository): Promise<void> {
+    const label = backups.at(-1)?.label ?? ''
+    if (label === this.#expiredFor || !this.#windowWatch.verdict?.restorable.has(label)) return
+    await this.#expire(run)
+    if (this.#expiryTrouble === null) this.#expiredFor = label
   }
 
   /** Whether the repository's own host makes the backups, as configured or as the tool has answered. */
@@ -443,25 +420,19 @@ export class BackupScheduler implements BackupApi {
     return plan.isExternal ?? this.#isMadeElsewhere
   }
 
-  async #expire(tool: BackupTool, { retention }: BackupPlan, signal: AbortSignal): Promise<void> {
+  async #expire({ tool, plan: { retention }, signal }: Run): Promise<void> {
     const outcome = retention && (await tool.expire?.(retention, this.#parts.clock.wallMs(), signal))
     const hasFailed = outcome?.kind === 'failed' && !signal.aborted
     this.#expiryTrouble = hasFailed ? `old backups cannot be deleted: ${outcome.reason}` : null
   }
 
   /** @returns what prevented the test or the storing of its result. A fault of the backup itself is stored with the backup */
-  async #test(
-    tool: BackupTool,
-    repository: Repository,
-    backup: Backup,
-    isRequested: boolean,
-    signal: AbortSignal,
-  ): Promise<TestTrouble | null> {
+  async #test({ tool, requested, signal }: Run, repository: Repository, backup: Backup): Promise<TestTrouble | null> {
     const { clock, log, reader } = this.#parts
     const trouble = (reason: string, pauseMs: number): TestTrouble | null => {
       if (signal.aborted) return null
       this.#failures += 1
-      this.#failure = { work: 'test', atMs: clock.wallMs(), reason }
+      this.#lastFailure = { work: 'test', atMs: clock.wallMs(), reason }
       return { reason, retryAt: later(clock.now(), pauseMs) }
     }
     const { source, timeline, replayedLsn, unarchived } = this.#parts.facts()
@@ -471,7 +442,7 @@ export class BackupScheduler implements BackupApi {
     if ('obstacle' in goal) {
       // If the archive allows no restore test, only a test that a user requested reports that. A scheduled test is skipped silently, because the
       // leader reports a lasting gap in the archive and makes a new backup, which is then tested.
-      return isRequested ? trouble(`no test restore was made: ${goal.obstacle}`, UNREADABLE_PAUSE_MS) : null
+      return requested && trouble(`no test restore was made: ${goal.obstacle}`, UNREADABLE_PAUSE_MS)
     }
     const outcome = await this.#parts.test(tool, backup, goal, source, signal, this.#meter.report)
     if (outcome.kind === 'not made') return trouble(`no test restore was made: ${outcome.reason}`, NOT_RUN_PAUSE_MS)
@@ -488,28 +459,37 @@ export class BackupScheduler implements BackupApi {
 
   /**
    * Lists the repository. The leader also checks the WAL archive, and reports a gap in it.
-   * @param withWal false skips that check, for requested work, which should not wait for the listing of a large archive
    * @returns `null` if the repository is unreadable or another cluster's. The reason has then been reported, and the recovery window is unknown
    */
-  async #list(tool: BackupTool, facts: BackupFacts, signal: AbortSignal, withWal = true): Promise<Repository | null> {
-    const { clock, log, problems } = this.#parts
-    const found = await this.#readRepository(tool, facts, signal)
-    if (!found && !signal.aborted && facts.leads) this.#forgetWindow(this.#failure?.reason ?? null)
-    if (!found) return null
+  async #list({ tool, facts, signal }: Run, { checksArchive = true } = {}): Promise<Repository | null> {
+    const { log, problems } = this.#parts
+    const opened = await this.#opener.open(tool, facts, signal)
+    if (opened.kind === 'refused') {
+      if (opened.repository) this.#publish(opened.repository)
+      this.#takeOverDueMs = opened.untilMs
+      this.#reportFailure('look', opened.reason, opened.isCopyRefused)
+      if (facts.leads && !signal.aborted) this.#forgetWindow(opened.reason)
+    }
+    if (opened.kind !== 'usable') return null
+    const found = opened.repository
     const { leads, timeline, archiving, unarchived, binDir, source } = this.#parts.facts()
-    if (leads && withWal) {
+    if (leads && checksArchive) {
       await this.#archiveMissingHistories(tool, found, signal)
       const present = { timeline, isArchiving: archiving?.state === 'working', binDir, dataDir: source.dataDir }
       await this.#windowWatch.refresh(tool, found, { ...present, unarchived }, signal)
-      // `unknown` is the reason why the recovery window could not be found. Only a known window raises or clears the problem.
+      // Only a known window raises or clears the problem.
       if (this.#windowWatch.window?.unknown === null)
         problems.report('archive_gap', this.#windowWatch.problem, (text) => log.error(text))
     }
     if (signal.aborted) return null
     // The backup list is published only after the recovery window, or the report would show a backup that the window lacks.
-    this.#repository = found
-    this.#listedMs = clock.wallMs()
+    this.#publish(found)
     return found
+  }
+
+  #publish(repository: Repository): void {
+    this.#repository = repository
+    this.#listedMs = this.#parts.clock.wallMs()
   }
 
   /** Runs once for each backup, so a failure is retried after the next backup. */
@@ -525,105 +505,11 @@ export class BackupScheduler implements BackupApi {
   }
 
   /**
-   * Lists the backups, and makes sure that this cluster may use the repository:
-   * 1. In a cluster that began as a copy, the leader checks whether it may claim the repository (claim.ts), and a replica whether that is done.
-   * 2. The leader creates a missing stanza, or upgrades that of the former major version.
-   * 3. A repository that is broken or holds another database is refused.
-   * 4. The leader of a copy adds or renews the cluster's entry in the list of writers.
-   * @returns `null` if the repository cannot be used, or if the run was cancelled
-   */
-  async #readRepository(tool: BackupTool, facts: BackupFacts, signal: AbortSignal): Promise<Repository | null> {
-    const { clock, log } = this.#parts
-    const read = async (): Promise<Repository | null> => {
-      const outcome = await tool.list(signal)
-      if (signal.aborted) return null
-      if (outcome.kind === 'unknown') {
-        this.#reportFailure('look', `the repository cannot be read: ${outcome.reason}`)
-        return null
-      }
-      return outcome.repository
-    }
-    const refuse = (repository: Repository, reason: string, isCopyRefused = false): null => {
-      this.#repository = repository
-      this.#listedMs = clock.wallMs()
-      this.#reportFailure('look', reason, isCopyRefused)
-      return null
-    }
-    // This cluster must not report the backups of another cluster.
-    const refuseForeign = (repository: Repository, reason: string): null => refuse(withoutBackups(repository), reason)
-    let found = await read()
-    const claimant = await this.#parts.claimant()
-    // Only a cluster that began as a copy has a `mark`. `isUnlisted` says that the repository's list of writers lacks the ID in that mark.
-    const mark = claimant?.mark
-    let isUnlisted = false
-    if (found && found.problem === null && claimant && mark) {
-      const given = {
-        ...claimant,
-        repository: found,
-        takeOverMs: facts.plan?.takeOverMs ?? null,
-        nowMs: clock.wallMs(),
-      }
-      if (facts.leads) {
-        const claim = await this.#claim.examine(tool, given, signal)
-        if (signal.aborted) return null
-        isUnlisted = claim.kind !== 'listed'
-        if (claim.kind === 'refused') this.#takeOverDueMs = claim.untilMs
-        const mismatch = isUnlisted ? repositoryMismatch(found, facts, tool) : null
-        const obstacle = mismatch ?? (claim.kind === 'refused' ? claim.reason : null)
-        await this.#parts.recordWriterRefusal(obstacle !== null)
-        if (obstacle !== null) return refuse(withoutBackups(found), obstacle, mismatch === null && 'isForeign' in claim)
-      } else {
-        const writers = await tool.writers.list(signal)
-        // A replica has nothing to test, and nothing to report, until its leader has listed this cluster as a writer of the repository.
-        if (typeof writers === 'string' || !writers.includes(mark.id)) found = withoutBackups(found)
-      }
-    }
-    // The stanza still describes the database from before an upgrade in place or its rollback. A repository without a `database` has no stanza yet.
-    const needsStanzaUpgrade = found?.database && found.database.systemIdentifier === facts.formerSystemIdentifier
-    if (
-      found &&
-      (!found.database || found.lacksStanza || needsStanzaUpgrade) &&
-      found.problem === null &&
-      facts.leads &&
-      tool.createStanza
-    ) {
-      log.info(
-        needsStanzaUpgrade
-          ? `The cluster has another major version: the stanza ${tool.stanza} follows it`
-          : `The repository has no stanza ${tool.stanza} yet: it is made`,
-      )
-      const made = await tool.createStanza(facts.source, signal, needsStanzaUpgrade ? 'upgrade' : 'create')
-      const failure = needsStanzaUpgrade ? `upgraded (${pgBackRestNeeded(facts.major)})` : 'made'
-      if (made.kind === 'failed') return refuse(found, `the stanza ${tool.stanza} cannot be ${failure}: ${made.reason}`)
-      found = await read()
-    }
-    if (!found) return null
-    if (found.problem !== null) return refuse(found, found.problem)
-    const foreign = repositoryMismatch(found, facts, tool)
-    if (foreign !== null) return refuseForeign(found, foreign)
-    if (mark && isUnlisted) {
-      const obstacle = await this.#claim.registerAsWriter(tool, mark.id, signal)
-      if (obstacle !== null) return refuseForeign(found, obstacle)
-      log.info('This cluster is a copy, and the repository now lists it as a writer')
-    } else if (
-      mark &&
-      facts.leads &&
-      (needsStanzaUpgrade || clock.wallMs() - this.#writerEntryRenewedMs > WRITER_ENTRY_RENEW_MS)
-    ) {
-      // This cluster's entry in the list of writers is written again, or it would expire with the WAL of an earlier major version or by a
-      // lifecycle rule of the bucket.
-      if ((await tool.writers.add(mark.id, signal)).kind === 'done') this.#writerEntryRenewedMs = clock.wallMs()
-    }
-    // The backups that the repository's former writer has made are marked as inherited. They can be restored, but do not protect this cluster.
-    return mark ? withInherited(found, mark) : found
-  }
-
-  /**
    * Ends a run that has not failed. The problem `backup_fails` remains if the last tested backup is bad, a test or the expiry had trouble, another
    * repository of pgBackRest is broken, or the recovery window is unknown.
    */
   #reportSuccess(): void {
-    if (this.#testTrouble === null) this.#failure = null
+    if (this.#testTrouble === null) this.#lastFailure = null
     const { log, problems } = this.#parts
     const tested = this.#repository?.backups.findLast(({ test }) => test !== null)
     const damage = tested?.test?.problem ?? null
@@ -635,19 +521,14 @@ export class BackupScheduler implements BackupApi {
     problems.report('backup_fails', problem, (text) => log.error(text))
   }
 
-  #reportFailure(work: BackupWork | 'look', reason: string, isCopyRefused = false): void {
+  #reportFailure(work: Work, reason: string, isCopyRefused = false): void {
     const { clock, log, problems } = this.#parts
     this.#failures += 1
-    this.#failure = { work, atMs: clock.wallMs(), reason }
+    this.#lastFailure = { work, atMs: clock.wallMs(), reason }
     this.#hasRunFailed = true
     const reasons = isCopyRefused ? (['copy_refused'] as const) : []
     problems.report('backup_fails', { case: 'failed', work, error: reason, reasons }, (text) => log.error(text))
   }
-}
-
-/** The repository without its backups, including those from before a major upgrade (`earlier`). */
-function withoutBackups({ earlier: _earlier, ...repository }: Repository): Repository {
-  return { ...repository, backups: [] }
 }
 
 /**

@@ -36,9 +36,9 @@ export class WindowWatch {
   #window: RecoveryWindow | null = null
   #verdict: WalVerdict | null = null
   /** Set while no backup leads to the end of the archive: the last segment that one does lead to, and since when that has been so. */
-  #gap: { readonly at: string; readonly since: Instant } | null = null
-  /** The inputs of the last listing of the archive (`question`). While they are the same, its result is used until `goodUntil`. */
-  #lastListing = { question: '', goodUntil: LONG_AGO }
+  #gap: { readonly lastSegment: string; readonly since: Instant } | null = null
+  /** While its inputs stay the same, the last listing of the archive is used until `goodUntil`. */
+  #lastListing = { inputs: '', goodUntil: LONG_AGO }
 
   constructor(clock: Clock, reader: Pick<ArchiveReader, 'read' | 'lastCommit'>) {
     this.#clock = clock
@@ -75,7 +75,7 @@ export class WindowWatch {
     this.#window = reason === null ? null : unknownWindow(reason)
     this.#verdict = null
     this.#gap = null
-    this.#lastListing = { question: '', goodUntil: LONG_AGO }
+    this.#lastListing = { inputs: '', goodUntil: LONG_AGO }
   }
 
   /** Lists the archive, unless the last listing still holds, and computes the window from its spans (unbroken runs of WAL segments). */
@@ -93,12 +93,12 @@ export class WindowWatch {
     }
     const began = this.#clock.now()
     const tests = backups.map(({ label, test }) => [label, test?.atMs])
-    const question = JSON.stringify([tests, facts.timeline, facts.isArchiving])
+    const inputs = JSON.stringify([tests, facts.timeline, facts.isArchiving])
     // While a gap is suspected, the archive is listed again without the usual pause. Nothing that is written now can be restored, and the backup
     // that repairs this starts only after a second listing has confirmed the gap.
     const unconfirmedGap = this.#verdict?.brokenSinceMs === null ? this.#gap : null
     const isUrgent = unconfirmedGap !== null && elapsedMs(unconfirmedGap.since, began) >= GAP_PATIENCE_MS
-    if (question === this.#lastListing.question && began < this.#lastListing.goodUntil && !isUrgent) return
+    if (inputs === this.#lastListing.inputs && began < this.#lastListing.goodUntil && !isUrgent) return
     const archive = await this.#reader.read(tool, repository, facts.timeline, signal)
     if (signal.aborted) return
     if (typeof archive === 'string') return this.forget(archive)
@@ -112,9 +112,8 @@ export class WindowWatch {
       if (atMs !== null) commits.set(span, atMs)
     }
     if (signal.aborted) return
-    this.#lastListing = { question, goodUntil: later(began, Math.max(0, tookMs - QUICK_MS) * LISTING_PAUSE_FACTOR) }
+    this.#lastListing = { inputs, goodUntil: later(began, Math.max(0, tookMs - QUICK_MS) * LISTING_PAUSE_FACTOR) }
     this.#window = recoveryWindow(spans, commits)
-    // A backup is usable if it has failed no restore test (it is sound), and its tool has reported no errors.
     const hasUsableBackup = soundBackups(backups).some(({ hasErrors }) => !hasErrors)
     this.#verdict = {
       restorable: new Set(spans.flatMap((span) => span.backups.map(({ label }) => label))),
@@ -124,9 +123,9 @@ export class WindowWatch {
 
   /** The wall-clock time since which no backup leads to the end of the archive. It is `null` until that has lasted for `GAP_PATIENCE_MS`. */
   #brokenSinceMs(isBroken: boolean, spans: readonly Span[], now: Instant): number | null {
-    const at = spans.at(-1)?.lastSegments[0] ?? ''
+    const lastSegment = spans.at(-1)?.lastSegments[0] ?? ''
     if (!isBroken) this.#gap = null
-    else if (this.#gap?.at !== at) this.#gap = { at, since: now }
+    else if (this.#gap?.lastSegment !== lastSegment) this.#gap = { lastSegment, since: now }
     const forMs = this.#gap ? elapsedMs(this.#gap.since, now) : 0
     return forMs >= GAP_PATIENCE_MS ? this.#clock.wallMs() - forMs : null
   }

@@ -44,7 +44,6 @@ export function dueBackup(
 ): Due {
   const isMade = (schedule: Schedule, accepted: readonly Backup[]): boolean =>
     accepted.some(({ startMs, isInOtherRepository }) => !isInOtherRepository && startMs >= lastDueMs(schedule, nowMs))
-  // A backup that was inherited from another cluster does not count as this cluster's full backup.
   const fulls = backups.filter(({ type, isInherited }) => type === 'full' && !isInherited)
   if (!isMade(full, fulls)) return { kind: 'backup', type: 'full', sinceMs: lastDueMs(full, nowMs) }
   const replacement = dueReplacement(backups, wal)
@@ -85,7 +84,7 @@ function dueReplacement(all: readonly Backup[], wal: WalVerdict | null): Extract
   const newest = backups.at(-1)
   // A new backup would have the same checksum errors.
   if (!newest || newest.hasErrors) return null
-  // A backup is sound if it has failed no restore test, and builds on no backup that has. After a gap in the archive, its own WAL must be there too.
+  // After a gap in the archive, a backup's own WAL must be there too.
   const sound = new Set(soundBackups(backups))
   const brokenSinceMs = wal?.brokenSinceMs ?? null
   const isRestorable = (backup: Backup): boolean =>

@@ -10,7 +10,7 @@ const USED: ClaimFacts = {
   repository: { backups: [{ stopMs: HOUR } as Backup] },
   timelines: [1, 4],
   promotedMs: HOUR,
-  isGuarded: false,
+  holdsWalBack: false,
   isPathPerVersion: false,
   archiveTimeoutMs: HOUR / 2,
   unchangedMs: WATCH_MS,
@@ -33,7 +33,7 @@ test('a copied cluster may write to a repository that has no backups, writers or
   assert.equal(verdict({ repository, use: { ...USE, lowestTimeline: 4, highestTimeline: 4 } }), 'unused')
   assert.match(verdict({ repository }), /a repository of its own/)
   assert.match(
-    verdict({ repository, mark: { id: 'ours', forkedAbove: 0 }, isGuarded: true }),
+    verdict({ repository, mark: { id: 'ours', forkedAbove: 0 }, holdsWalBack: true }),
     /a repository of its own/,
   )
   assert.match(verdict({ repository, use: null, writers: ['other'] }), /a repository of its own/)
@@ -65,7 +65,7 @@ test('a copied cluster takes a repository over only after its agent has seen it 
 test('a copied cluster whose archive_command archives nothing until the cluster is listed as a writer is refused a repository with WAL but no backup, because that WAL cannot be its own', () => {
   const repository = { backups: [] }
   const use = { ...USE, lowestTimeline: 4, highestTimeline: 4 }
-  assert.match(verdict({ repository, use, isGuarded: true }), /a repository of its own/)
+  assert.match(verdict({ repository, use, holdsWalBack: true }), /a repository of its own/)
   assert.equal(verdict({ repository, mark: { id: 'ours', forkedAbove: 0 } }), 'unused')
 })
 

@@ -29,7 +29,7 @@ export interface Claimant {
   /** When the last of those timelines began. */
   readonly promotedMs: number | null
   /** The cluster's `archive_command` waits until the cluster is listed as a writer, so nothing in the archive is its own yet. */
-  readonly isGuarded: boolean
+  readonly holdsWalBack: boolean
   /** The cluster's `archive_timeout`, or 0 if it has none. The former writer is assumed to have had the same. */
   readonly archiveTimeoutMs: number
   /** A former writer whose processes the Kubernetes operator has seen end: the timeline of its last primary, and the label of one of its backups. */
@@ -72,13 +72,13 @@ export const WATCH_MS = 65_000
 
 /** Decides whether a copy may write to the repository: it may if it is listed, if the repository is unused, or if it can take that over. */
 export function judgeRepositoryClaim(facts: ClaimFacts): WriterVerdict {
-  const { mark, repository, writers, use, isGuarded } = facts
+  const { mark, repository, writers, use, holdsWalBack } = facts
   if (writers.includes(mark.id)) return { kind: 'listed' }
   const hasOwner = writers.length > 0 || repository.backups.length > 0
   if (!hasOwner && use === undefined) return { kind: 'needs listing' }
-  // Unless its `archive_command` holds WAL back (`isGuarded`), a cluster can archive before it is listed as a writer. Such WAL of its own does not
+  // Unless its `archive_command` holds WAL back, a cluster can archive before it is listed as a writer. Such WAL of its own does not
   // make the repository count as used.
-  const isOnlyOwnWal = !use || (!isGuarded && use.lowestTimeline > mark.forkedAbove)
+  const isOnlyOwnWal = !use || (!holdsWalBack && use.lowestTimeline > mark.forkedAbove)
   if (hasOwner || !isOnlyOwnWal) return judgeTakeOver(facts)
   // After a major upgrade WAL-G's prefix is new and empty. If this cluster was refused before the upgrade, that prefix is the one which its source
   // will use after its own upgrade.
@@ -98,7 +98,7 @@ export function judgeRepositoryClaim(facts: ClaimFacts): WriterVerdict {
 function judgeTakeOver(facts: ClaimFacts): WriterVerdict {
   const { mark, repository, nowMs, use, timelines } = facts
   // For a promoted standby cluster, the promotion serves in place of `backup.take_over`: the former primary cluster counts as gone from `QUIET_MS`
-  // after it (`goneByPromotionMs`). That margin is needed because, in a swap of sites, the former primary's last WAL can reach the archive shortly
+  // after it. That margin is needed because, in a swap of sites, the former primary's last WAL can reach the archive shortly
   // after the promotion.
   const goneByPromotionMs =
     mark.isStandby && facts.promotedMs !== null ? Math.min(nowMs, facts.promotedMs + QUIET_MS) : null

@@ -69,8 +69,9 @@ const INSECURE_API_REFUSAL = 'secrets are handed over only where restapi has aut
 export class StorageKeeper implements BackupStorageApi {
   readonly #parts: StorageParts
   readonly #end = new AbortController()
-  /** The settings that are in pgBackRest's file. `#installedId` is their hash. */
+  /** The settings that are in pgBackRest's file. */
   #installed: Storage | null = null
+  /** Their hash is kept, because each cycle asks for it. */
   #installedId: string | null = null
   /** The settings that the step `offer` has tried on this member. They are installed once the DCS has their ID. */
   #offered: Storage | null = null
@@ -110,20 +111,14 @@ export class StorageKeeper implements BackupStorageApi {
     const storage = local ?? (await this.#fetch(plan.storageId, facts))
     if (typeof storage === 'string') return storage
     // Storage settings from another member are tested before they are written. `backups --setup` has not checked this host, and a directory that is
-    // not mounted here would become a second repository. `required` makes the trial fail unless the repository has the stanza.
+    // not mounted here would become a second repository.
     const trial = { storage, file, stanza, source, systemIdentifier }
     const obstacle = local
       ? await fileObstacle(file, source.dataDir)
-      : await this.#serialized(() => tryRepository(trial, 'required', this.#end.signal))
+      : await this.#serialized(() => tryRepository(trial, 'stanza must exist', this.#end.signal))
     if (obstacle !== null) return obstacle
-    if (
-      await writeStorage(file, storage, {
-        stanza,
-        dataDir: source.dataDir,
-        retention: plan.retention,
-        processes: plan.processes,
-      })
-    )
+    const member = { stanza, dataDir: source.dataDir, retention: plan.retention, processes: plan.processes }
+    if (await writeStorage(file, storage, member))
       this.#parts.log.info(`Wrote ${file}, for the backups in ${locationOf(storage)}`)
     this.#installed = storage
     this.#installedId = plan.storageId
@@ -165,17 +160,17 @@ export class StorageKeeper implements BackupStorageApi {
 
   /**
    * Hands the installed settings, with their secrets, to a member that lacks them.
-   * @param isGuarded the REST API requires a password or a client certificate
+   * @param isAuthenticated the REST API requires a password or a client certificate
    */
-  share(id: string, isGuarded: boolean): JsonObject | string {
+  share(id: string, isAuthenticated: boolean): JsonObject | string {
     const storage = this.#installed
     if (!storage || id !== this.#installedId) return 'this member does not have that storage'
-    return this.#wouldExposeSecrets(storage, isGuarded) ? INSECURE_API_REFUSAL : storage
+    return this.#wouldExposeSecrets(storage, isAuthenticated) ? INSECURE_API_REFUSAL : storage
   }
 
   /** Settings with secrets may pass through the REST API only if it has authentication, and either has TLS or is reachable only from this host. */
-  #wouldExposeSecrets(storage: Storage, isGuarded: boolean): boolean {
-    return secretsOf(storage).length > 0 && !(isGuarded && this.#parts.facts().isPrivate)
+  #wouldExposeSecrets(storage: Storage, isAuthenticated: boolean): boolean {
+    return secretsOf(storage).length > 0 && !(isAuthenticated && this.#parts.facts().isPrivate)
   }
 
   /**
@@ -186,11 +181,11 @@ export class StorageKeeper implements BackupStorageApi {
    * - `create`: creates the stanza, on the leader only.
    * - `offer`: checks that this member sees the stanza, and keeps the settings in memory.
    */
-  async runSetupStep(request: JsonObject, isGuarded: boolean, signal: AbortSignal): Promise<JsonObject | string> {
+  async runSetupStep(request: JsonObject, isAuthenticated: boolean, signal: AbortSignal): Promise<JsonObject | string> {
     const { scope, plan, source, systemIdentifier, timeline } = this.#parts.facts()
     const storage = parseStorage(request['storage'])
     if (typeof storage === 'string') return storage
-    if (this.#wouldExposeSecrets(storage, isGuarded)) return INSECURE_API_REFUSAL
+    if (this.#wouldExposeSecrets(storage, isAuthenticated)) return INSECURE_API_REFUSAL
     const [folder, stanza] = [textForm(request['config_dir']), plan?.stanza ?? scope]
     if (!isPlainPath(folder)) return `config_dir ${inOneLine(folder, 100)}: expected an absolute path without spaces`
     if (!isStanza(stanza))
@@ -208,17 +203,14 @@ export class StorageKeeper implements BackupStorageApi {
     return refusal ?? (storageId({ ...storage, salt }) === this.#installedId ? { salt } : {})
   }
 
-  /**
-   * Returns why the step has failed, or `null`. The second argument of `tryRepository` says whether the stanza may be missing, is created, or must
-   * exist.
-   */
+  /** Returns why the step has failed, or `null`. */
   async #step({ step, members }: JsonObject, trial: RepositoryTrial, signal: AbortSignal): Promise<string | null> {
     const { name } = this.#parts.facts()
     switch (textForm(step)) {
       case 'check':
         return (
           (await this.#parts.conflict(trial.file, signal)) ??
-          (await tryRepository(trial, 'optional', signal)) ??
+          (await tryRepository(trial, 'stanza may be missing', signal)) ??
           writeSharingMarker(trial, name)
         )
       case 'compare':
@@ -226,9 +218,9 @@ export class StorageKeeper implements BackupStorageApi {
       case 'clean':
         return removeSharingMarker(trial, name)
       case 'create':
-        return tryRepository(trial, 'created', signal)
+        return tryRepository(trial, 'create stanza', signal)
       case 'offer': {
-        const refusal = await tryRepository(trial, 'required', signal)
+        const refusal = await tryRepository(trial, 'stanza must exist', signal)
         if (refusal === null) this.#offered = trial.storage
         return refusal
       }

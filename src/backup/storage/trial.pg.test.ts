@@ -38,7 +38,7 @@ test('the storage check of a promoted site refuses a repository into which the f
       timeline: timeline(on),
     }
   }
-  assert.equal(await tryRepository(trialOn(east, 1), 'created', signal), null)
+  assert.equal(await tryRepository(trialOn(east, 1), 'create stanza', signal), null)
   await writeStorage(file, storage, { stanza, dataDir: east.dataDir, retention: null })
   const archiveSegment = async (): Promise<void> => {
     await east.sql("SELECT pg_create_restore_point('some WAL')")
@@ -52,11 +52,11 @@ test('the storage check of a promoted site refuses a repository into which the f
   await west.configure('archive_mode = off\n')
   await west.start()
   assert.equal(await west.sql('SELECT pg_promote()'), 't')
-  assert.equal(await tryRepository(trialOn(west, 2), 'optional', signal), null)
+  assert.equal(await tryRepository(trialOn(west, 2), 'stanza may be missing', signal), null)
 
   await archiveSegment()
   await archiveSegment()
-  const refusal = await tryRepository(trialOn(west, 2), 'optional', signal)
+  const refusal = await tryRepository(trialOn(west, 2), 'stanza may be missing', signal)
   assert.match(refusal ?? '', /abandoned WAL.*timeline 1 goes on after the cluster left it.*new, empty location/)
-  assert.equal(await tryRepository(trialOn(east, 1), 'optional', signal), null)
+  assert.equal(await tryRepository(trialOn(east, 1), 'stanza may be missing', signal), null)
 })

@@ -39,11 +39,10 @@ const OLDEST_MINOR = 41
 /**
  * Finds what would make archiving fail on this member, such as a missing or old pgBackRest, a wrong secret, a directory that is not shared, or
  * another cluster's stanza of the same name.
- * @param stanzaIs whether the stanza has to exist. With `created`, this call creates a missing one
  */
 export async function tryRepository(
   trial: RepositoryTrial,
-  stanzaIs: 'optional' | 'created' | 'required',
+  mode: 'stanza may be missing' | 'create stanza' | 'stanza must exist',
   signal: AbortSignal,
 ): Promise<string | null> {
   const { storage, file, stanza, source } = trial
@@ -56,7 +55,7 @@ export async function tryRepository(
     if (read.kind === 'unknown') return unreadable(storage, read.reason)
     const refusal = whyUnusable(read.repository, trial)
     if (refusal !== null) return refusal
-    if (stanzaIs === 'required')
+    if (mode === 'stanza must exist')
       return read.repository.database ? null : `${locationOf(storage)} ${NOT_SHARED}: it has no stanza ${stanza} here`
     const abandoned = await whyArchiveHasAbandonedWal(tool, read.repository, trial, signal)
     if (abandoned !== null) return abandoned
@@ -68,7 +67,7 @@ export async function tryRepository(
     const given = { repository: read.repository, takeOverMs: null, nowMs: Date.now() }
     const claim = claimant && (await ownership.examine(tool, { ...given, ...claimant }, signal))
     if (claim?.kind === 'refused') return `${locationOf(storage)}: ${claim.reason}`
-    if (stanzaIs === 'optional') return null
+    if (mode === 'stanza may be missing') return null
     const made = await tool.createStanza?.(source, signal)
     if (made?.kind === 'failed') return `pgBackRest cannot create the stanza ${stanza}: ${made.reason}`
     return claimant && claim?.kind !== 'listed' ? ownership.registerAsWriter(tool, claimant.mark.id, signal) : null
