@@ -23,7 +23,7 @@ export interface SideState {
 /** The state that was read from a server. */
 export interface ObservedSideState extends SideState {
   /** It is `null` if the cluster has no subscriptions. */
-  readonly follows: boolean | null
+  readonly areSubscriptionsEnabled: boolean | null
 }
 
 /**
@@ -58,10 +58,10 @@ export const SideComment = s.lazy(() => s.snakeCase({ step: s.number, isOpen: s.
 /** @returns `null` if this cluster is not prepared for an upgrade */
 export async function sideState(server: Server): Promise<ObservedSideState | null> {
   const enabledSql = `(SELECT bool_and(subenabled)::text FROM pg_catalog.pg_subscription WHERE subname = '${UPGRADE_ROLE}')`
-  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT} AS state, ${enabledSql} AS follows`)
+  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT} AS state, ${enabledSql} AS enabled`)
   const [comment, enabled = null] = row ?? []
   const state = s.read(SideComment, parseJson(comment ?? ''))
-  return state && { ...state, follows: enabled === null ? null : enabled === 'true' }
+  return state && { ...state, areSubscriptionsEnabled: enabled === null ? null : enabled === 'true' }
 }
 
 /**

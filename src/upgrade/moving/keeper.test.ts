@@ -69,7 +69,7 @@ function agent(section: JsonObject, scope: string) {
     },
     server: sideServer({
       rows: async (_database, sql) => {
-        if (sql.includes('AS follows'))
+        if (sql.includes('AS enabled'))
           return [[JSON.stringify({ step: world.step, open: world.isOpen }), String(world.follows)]]
         const told = /'step', (\d+), 'open', (true|false)/.exec(sql)
         if (told) {

@@ -18,7 +18,6 @@ import {
   type UpgradeRecord,
 } from '../core/record.ts'
 import { serversOf } from '../following/following.ts'
-import { FollowerWatch } from './follower-watch.ts'
 import { readRecord, type StoredRecord, type Tree, writeRecord } from './record-store.ts'
 import type { SideServer } from './side-server.ts'
 
@@ -52,8 +51,7 @@ export interface UpgradeRouting {
   readonly members: Readonly<Record<string, string>>
 }
 
-/** What has triggered a check of the upgrade record: the agent's cycle, or a request of `matriarchctl` (`tool`). */
-type Trigger = 'cycle' | 'tool'
+type Trigger = 'cycle' | 'matriarchctl'
 
 /**
  * The cycle does not check the upgrade record for this long after a request of `matriarchctl`, because the next such request would queue behind
@@ -70,6 +68,10 @@ const CHECK_LIMIT_MS = 5000
  * first, to find the writes of superusers.
  */
 const ADVANCE_SLOTS_EVERY_MS = 60_000
+/** After a cutover, a rollback, a restart or a failover, a subscription reconnects within this time. */
+const RECONNECT_MS = 60_000
+/** No subscription exists during the first copy. That is a problem only once a slot retains this much WAL. */
+const FIRST_COPY_WAL_BYTES = 1e9
 
 /**
  * In a logical upgrade, one of two clusters (sides) is open to clients, and the other is closed and subscribes to it. The upgrade record in the DCS
@@ -82,12 +84,12 @@ export class UpgradeKeeper {
   #routed: UpgradeRouting | null = null
   #checkQueue: Promise<unknown> = Promise.resolve()
   #pendingChecks = 0
-  readonly #followers = new FollowerWatch()
+  #subscriberAwaySince: Instant | null = null
   #isUnfollowed = false
   #ctlAskedAt: Instant | null = null
   /** The cutover or rollback that is under way, and when this leader first saw it. */
   #moving: { readonly step: number; readonly since: Instant } | null = null
-  /** The step for which the routers were asked to hold the clients, and how many transactions had not ended by then (`open`). */
+  /** The step for which the routers were asked to hold the clients, and how many transactions had not ended by then. */
   #routerHold: { readonly step: number; readonly open: number } | null = null
   #slotsAdvancedAt: Instant | null = null
   #isAdvancingSlots = false
@@ -124,7 +126,7 @@ export class UpgradeKeeper {
   /** Applies the present upgrade record to this cluster, and resolves when that is done. */
   applyRecord(signal: AbortSignal): Promise<RequestAnswer> {
     this.#ctlAskedAt = this.#parts.clock.now()
-    return this.#queueCheck('tool', signal)
+    return this.#queueCheck('matriarchctl', signal)
   }
 
   async #queueCheck(trigger: Trigger, signal: AbortSignal): Promise<RequestAnswer> {
@@ -165,15 +167,15 @@ export class UpgradeKeeper {
     const { facts, tree } = this.#parts
     const { scope, section } = facts()
     const pointer = parseUpgradePointer(section)
-    const home = await tree(pointer?.of ?? scope, budget)
-    const read = await readRecord(home, budget)
+    const oldKeys = await tree(pointer?.of ?? scope, budget)
+    const read = await readRecord(oldKeys, budget)
     if (read.kind !== 'done') return `the DCS does not answer: ${read.reason}`
-    if (!read.value) return pointer ? this.#obstacleWithoutRecord(home, budget) : null
+    if (!read.value) return pointer ? this.#obstacleWithoutRecord(oldKeys, budget) : null
     const { record } = read.value
     if (record.clients !== (pointer ? 'new' : 'old')) return this.#unlessClosedSince(closedSince(record))
     if (!record.isMoving) return null
     // The compare-and-set lets either this write call the cutover or rollback off, or `matriarchctl` complete it, but never both.
-    await writeRecord(home, read.value, moveCalledOff(record), budget)
+    await writeRecord(oldKeys, read.value, moveCalledOff(record), budget)
     return this.#promotionObstacle(budget)
   }
 
@@ -181,8 +183,8 @@ export class UpgradeKeeper {
    * Returns why this standby must not be promoted when the upgrade record is gone. After an aborted upgrade the old cluster has the clients. If
    * the old cluster was removed instead, this cluster may have them.
    */
-  async #obstacleWithoutRecord(home: Tree, budget: Budget): Promise<string | null> {
-    const loaded = await home.load(budget)
+  async #obstacleWithoutRecord(oldKeys: Tree, budget: Budget): Promise<string | null> {
+    const loaded = await oldKeys.load(budget)
     if (loaded.kind !== 'done') return `the DCS does not answer: ${loaded.reason}`
     // An abort leaves a pointer in the old cluster's keys, whose `finishedAt` is the step of the abort. Nothing shows any more when the clients last
     // left this cluster, so this standby must know it as closed at the last step before the abort.
@@ -212,8 +214,8 @@ export class UpgradeKeeper {
 
   /**
    * Reads the upgrade record and tells the routers what it says. The leader also calls off an abandoned move, opens or closes its server, and
-   * releases the held clients once no move is under way. The record is in the old cluster's keys (`home`). The new cluster's section `upgrade` is
-   * only a `pointer` to them.
+   * releases the held clients once no move is under way. The record is in the old cluster's keys. The new cluster's section `upgrade` only
+   * points to them.
    */
   async #check(trigger: Trigger, budget: Budget): Promise<RequestAnswer> {
     const { facts, tree } = this.#parts
@@ -226,8 +228,8 @@ export class UpgradeKeeper {
       return { ok: true, text: 'the upgrade is finished' }
     }
     const side: Side = pointer ? 'new' : 'old'
-    const home = await tree(pointer?.of ?? scope, budget)
-    const read = await readRecord(home, budget)
+    const oldKeys = await tree(pointer?.of ?? scope, budget)
+    const read = await readRecord(oldKeys, budget)
     // If the upgrade record cannot be read, the cluster stays as it is.
     if (read.kind !== 'done') return { ok: false, text: `the DCS does not answer: ${read.reason}` }
     if (!read.value) return this.#withoutRecord(pointer?.of ?? scope)
@@ -245,7 +247,7 @@ export class UpgradeKeeper {
       this.#publishRouting(routed(other ? addressesOf(other) : (this.#routed?.members ?? {})))
       return { ok: true, text: 'this member does not lead' }
     }
-    if (await this.#cancelAbandonedMove(home, read.value, budget)) return this.#check(trigger, budget)
+    if (await this.#cancelAbandonedMove(oldKeys, read.value, budget)) return this.#check(trigger, budget)
     // During a move, only a check that `matriarchctl` has triggered closes an open cluster, because `matriarchctl` decides when the clients begin to
     // wait. A check from the cycle goes on only if this keeper has not told the routers that the cluster is open.
     if (record.isMoving && trigger === 'cycle' && this.#routed?.isOpen) return { ok: true, text: 'a move has begun' }
@@ -259,7 +261,7 @@ export class UpgradeKeeper {
         (other) => other && this.#applyOtherMembers(record, other),
       )
     }
-    if (trigger === 'cycle') await this.#checkFollowers(record, isOpenHere)
+    if (trigger === 'cycle') await this.#checkSubscriber(record, isOpenHere)
     return { ok: true, text: `step ${record.step}: this cluster is ${isOpenHere ? 'open' : 'closed'}` }
   }
 
@@ -274,10 +276,10 @@ export class UpgradeKeeper {
   async #loadOtherCluster(
     side: Side,
     { peer }: UpgradeRecord,
-    home: ClusterView,
+    oldView: ClusterView,
     budget: Budget,
   ): Promise<ClusterView | null> {
-    if (side === 'new') return home
+    if (side === 'new') return oldView
     try {
       const loaded = await (await this.#parts.tree(peer, budget)).load(budget)
       return loaded.kind === 'done' ? loaded.value : null
@@ -312,7 +314,7 @@ export class UpgradeKeeper {
     const wanted = { step: record.step, isOpen: isOpen(record, side) }
     const found = await server.state()
     if (!found) return 'this cluster is not prepared yet'
-    this.#isSubscribed = found.follows !== null
+    this.#isSubscribed = found.areSubscriptionsEnabled !== null
     if (!this.#isSubscribed) this.#subscribedHosts = []
     // The routers hold the clients first, so that the clients see no error when their server sessions end.
     if (found.isOpen && record.isMoving) {
@@ -321,10 +323,9 @@ export class UpgradeKeeper {
     }
     if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await server.set(wanted)
     if (record.isMoving || record.isFinished) return null
-    // Subscriptions must be enabled (`follows`) on the closed cluster and disabled on the open one, so `follows` is wrong if it equals `isOpen`. The
-    // open cluster can still have enabled ones if its former leader was lost in the middle of a move, and each row would then circle between the
-    // clusters for ever.
-    if (found.follows === wanted.isOpen) await server.setFollowing(record, !wanted.isOpen)
+    // Subscriptions must be enabled on the closed cluster and disabled on the open one. The open cluster can still have enabled ones if its
+    // former leader was lost in the middle of a move, and each row would then circle between the clusters for ever.
+    if (found.areSubscriptionsEnabled === wanted.isOpen) await server.setFollowing(record, !wanted.isOpen)
     if (!wanted.isOpen) void this.#advanceSlots(record)
     return null
   }
@@ -349,8 +350,7 @@ export class UpgradeKeeper {
   }
 
   /**
-   * Asks the routers to hold the clients, once in each cutover or rollback. `patience` says how long to wait for running transactions, and whether to
-   * end those that remain.
+   * Asks the routers to hold the clients, once in each cutover or rollback.
    * @returns the reason why this cluster stays open to clients, or `null` if it may close
    */
   async #holdClients(
@@ -369,7 +369,7 @@ export class UpgradeKeeper {
    * Calls off a cutover or rollback that was abandoned.
    * @returns whether the upgrade record has changed
    */
-  async #cancelAbandonedMove(home: Tree, stored: StoredRecord, budget: Budget): Promise<boolean> {
+  async #cancelAbandonedMove(oldKeys: Tree, stored: StoredRecord, budget: Budget): Promise<boolean> {
     const { clock, log } = this.#parts
     const { record } = stored
     if (!record.isMoving) {
@@ -380,15 +380,20 @@ export class UpgradeKeeper {
     if (elapsedMs(this.#moving.since, clock.now()) < ABANDONED_MS) return false
     log.warning('Upgrade: the cutover was abandoned: clients continue where they were')
     // If another writer changes the record at the same time, the compare-and-set lets only one of the writes succeed.
-    await writeRecord(home, stored, moveCalledOff(record), budget)
+    await writeRecord(oldKeys, stored, moveCalledOff(record), budget)
     return true
   }
 
-  /** On the open cluster, sets `problem` from the state of its followers, which are the subscriptions of the closed cluster. */
-  async #checkFollowers(record: UpgradeRecord, isOpenHere: boolean): Promise<void> {
+  /** Notices that the closed cluster has stopped replicating. Its slots then fill the disk of the open one. */
+  async #checkSubscriber(record: UpgradeRecord, isOpenHere: boolean): Promise<void> {
     const { server, clock } = this.#parts
-    const followers = isOpenHere && !record.isFinished ? await server.followers(record) : []
-    this.#isUnfollowed = this.#followers.isUnfollowed(followers, this.#isSubscribed, clock.now())
+    const subscriptions = isOpenHere && !record.isFinished ? await server.followers(record) : []
+    const isAway = subscriptions.some(
+      ({ isActive, lagBytes }) => !isActive && (this.#isSubscribed || (lagBytes ?? 0) > FIRST_COPY_WAL_BYTES),
+    )
+    const now = clock.now()
+    this.#subscriberAwaySince = isAway ? (this.#subscriberAwaySince ?? now) : null
+    this.#isUnfollowed = elapsedMs(this.#subscriberAwaySince ?? now, now) >= RECONNECT_MS
   }
 
   #publishRouting(routed: UpgradeRouting | null): void {
