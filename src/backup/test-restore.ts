@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AMCHECK_SINCE } from '../cluster/reports/missing-program.ts'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
-import { missingAmcheck } from '../pg-tools/amcheck.ts'
+import { missingAmcheck, runAmcheck } from '../pg-tools/amcheck.ts'
 import {
   type CopyServer,
   makeFolder,
@@ -14,8 +14,6 @@ import {
 } from '../pg-tools/copy.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
-import { sessionEnvironmentOf } from '../pg-tools/session-environment.ts'
-import { runTool } from '../pg-tools/tool.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
 import type { ReplayGoal } from './core/window.ts'
@@ -40,7 +38,6 @@ export type TestOutcome =
   | { readonly kind: 'bad'; readonly reason: string }
   | { readonly kind: 'not made'; readonly reason: string }
 
-const AMCHECK_LIMIT_MS = 86_400_000
 const CANCELLED: TestOutcome = { kind: 'not made', reason: 'cancelled' }
 
 /**
@@ -80,7 +77,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
         const recoveryFailure = await recoverWithProgress(place, progressContext)
         const earlyEnd = goal && (await detectEarlyEnd(place, goal, recoveryFailure))
         if (earlyEnd) return signal.aborted ? CANCELLED : earlyEnd
-        const failure = recoveryFailure ?? (await runAmcheck(place, source.user, major, progressContext))
+        const failure = recoveryFailure ?? (await checkData(place, source.user, major, progressContext))
         if (signal.aborted) return CANCELLED
         if (failure?.includes('No space left on device')) return { kind: 'not made', reason: failure }
         return failure === null ? { kind: 'good' } : { kind: 'bad', reason: failure }
@@ -122,20 +119,13 @@ async function detectEarlyEnd(
 }
 
 /** @returns what is wrong with the data, or `null` if no fault was found */
-async function runAmcheck(
+async function checkData(
   place: CopyServer,
   user: string,
   major: number,
   { signal, onProgress }: ProgressContext,
 ): Promise<string | null> {
   onProgress('pg_amcheck')
-  const { binDir, socketDir, port } = place
   const seen = await queryCopy(place, user, 'SELECT count(*) FROM pg_catalog.pg_database', signal)
-  if ('problem' in seen) return seen.problem
-  const amcheck = join(binDir, 'pg_amcheck')
-  if (major < AMCHECK_SINCE) return null
-  const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', user, '--all', '--install-missing']
-  const env = await sessionEnvironmentOf(place.dataDir)
-  const outcome = await runTool(argv, { limitMs: AMCHECK_LIMIT_MS, signal, env, inBackground: true })
-  return outcome.kind === 'done' ? null : outcome.reason
+  return 'problem' in seen ? seen.problem : runAmcheck(place, user, major, signal)
 }

@@ -6,12 +6,9 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
-import { AMCHECK_SINCE } from '../../cluster/reports/missing-program.ts'
 import { bytesText } from '../../cluster/text/quantities.ts'
-import { missingAmcheck } from '../../pg-tools/amcheck.ts'
+import { missingAmcheck, runAmcheck } from '../../pg-tools/amcheck.ts'
 import { makeFolder, whyNotEnoughSpace } from '../../pg-tools/copy.ts'
-import { sessionEnvironment } from '../../pg-tools/session-environment.ts'
-import { runTool } from '../../pg-tools/tool.ts'
 import { findInstallation, type Installation } from '../../upgrade/check/target.ts'
 import { isEmptyOrMissing } from '../../upgrade/copy/base-copy.ts'
 import { logFolderOf } from '../../upgrade/copy/logs.ts'
@@ -23,8 +20,6 @@ import type { LocalMember, Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress.ts'
 import type { UpgradeCheckResult } from './check.ts'
 import type { LeaderServer } from './leader-server.ts'
-
-const DAY_MS = 86_400_000
 
 export interface Installations {
   readonly old: Installation
@@ -115,15 +110,11 @@ export async function rehearse(session: Session, server: LeaderServer, rehearsal
       },
       onProgress: display.report,
       // The last step checks the upgraded copy for corruption, while its temporary server runs. It returns what is wrong, or `null`.
-      finish: async ({ socketDir, port }, superuser) => {
-        const amcheck = join(target.binDir, 'pg_amcheck')
+      finish: async (place, superuser) => {
         const missing = await missingAmcheck(target.binDir, target.major, signal)
-        if (missing !== null) session.log.warning(`Not checked: ${missing}`)
-        if (missing !== null || target.major < AMCHECK_SINCE) return null
-        const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', superuser, '--all', '--install-missing']
-        const env = sessionEnvironment(target.major)
-        const read = await runTool(argv, { limitMs: DAY_MS, signal, inBackground: true, env })
-        return read.kind === 'done' ? null : read.reason
+        if (missing === null) return runAmcheck(place, superuser, target.major, signal)
+        session.log.warning(`Not checked: ${missing}`)
+        return null
       },
     }
     const made = await display.during(() => makeNewData(request, clock, signal))
