@@ -69,7 +69,7 @@ export class Database {
     const position = (step: number) => (): string | null =>
       this.now.isOpen || this.now.step !== step ? null : String(this.rows.length)
     return {
-      state: () => run('state', () => ({ ...this.now })),
+      state: () => run('state', () => ({ ...this.now, areSubscriptionsEnabled: this.now.follows })),
       set: (state) => change('set', state.step, state),
       hasNewLeader: () => run('hasNewLeader', () => this.failovers > 0),
       setFollowing: ({ step }, follows) => change('setFollowing', step, { follows }),
