@@ -122,7 +122,7 @@ class Sites {
     }
     const state = clusterStateOf({
       at: 0,
-      teller: 'n1',
+      reporter: 'n1',
       scope: 'here',
       view: viewOf({ initialize: DATA, leader: 'n1', config: this.config }),
       settings: settingsFrom({ ...this.config, expect_redundancy: false }),
@@ -130,7 +130,7 @@ class Sites {
       members: [{ name: 'n1', apiUrl: null, report: readReport(document), silentBecause: null, silentForMs: null }],
       candidates: [],
       standbysOf: () => [],
-      silentOwner: null,
+      silentLeaderRole: null,
     })
     return readState(JSON.parse(JSON.stringify(state))) ?? assert.fail()
   }

@@ -207,14 +207,14 @@ export class Dashboard {
     const leader = members.find(({ report }) => report?.holdsLock === true)?.name ?? owner
     const facts: ClusterFacts = {
       at: call.clock.wallMs(),
-      teller: reportingMember,
+      reporter: reportingMember,
       scope: status.scope,
       isOnKubernetes: 'KUBERNETES_SERVICE_HOST' in process.env,
       view: control.insight.view() ?? view,
       settings: status.settings,
       storeHeardMsAgo: control.insight.storeHeardMsAgo(),
       members: members.sort((a, b) => (a.name < b.name ? -1 : 1)),
-      silentOwner: await this.#roleOfSilentOwner(call, members, owner),
+      silentLeaderRole: await this.#roleOfSilentOwner(call, members, owner),
       strayPrimaries: await strays,
       raftGroup: control.insight.raftGroup?.() ?? null,
       storeServers: (await storeServers) ?? null,

@@ -36,7 +36,7 @@ test('for each kind of problem with the partner site, the status screen fits 24 
     })
     const state = clusterStateOf({
       at: 0,
-      teller: 'west1',
+      reporter: 'west1',
       scope: 'orders-west',
       view: viewFromKeys(new Map(stored)),
       settings: clusterSettings(config, DEFAULT_TIMING),
@@ -44,7 +44,7 @@ test('for each kind of problem with the partner site, the status screen fits 24 
       members,
       candidates: [{ member: 'west2', verdict: 'fit' }],
       standbysOf: () => [],
-      silentOwner: null,
+      silentLeaderRole: null,
     })
     const screen = statusScreen(state, null, 100)
     const lines = screen.trimEnd().split('\n')

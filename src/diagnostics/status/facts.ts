@@ -15,7 +15,7 @@ import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import { type MemberReport, readReport } from './reading/report.ts'
 
 /*
- * The facts from which `matriarchctl status` and the dashboard are derived. One member, the `teller`, collects them from the DCS and by asking every
+ * The facts from which `matriarchctl status` and the dashboard are derived. One member collects them from the DCS and by asking every
  * member. A member is "silent" if its agent has not answered.
  */
 
@@ -49,11 +49,11 @@ export function readMemberAnswer(
     : { report: null, silentBecause, wrongAddress: true }
 }
 
-/** Everything that the member which reports the status (`teller`) knows about the cluster at one moment. */
+/** Everything that the member which reports the status knows about the cluster at one moment. */
 export interface ClusterFacts {
   /** Milliseconds since 1970, by the clock of the reporting member. */
   readonly at: number
-  readonly teller: string
+  readonly reporter: string
   readonly scope: string
   /** The last view that the reporting member read from the DCS. */
   readonly view: ClusterView
@@ -66,8 +66,8 @@ export interface ClusterFacts {
   readonly candidates: readonly ElectionProspect[]
   /** The members that could be synchronous standbys of a given primary after a given member is lost. */
   readonly standbysOf: Insight['standbysOf']
-  /** The role of the lock holder's PostgreSQL, which is asked if its agent does not answer. It is `null` if the server was not asked. */
-  readonly silentOwner: ServerRole | null
+  /** The role of the lock holder's PostgreSQL, which is asked if its agent does not answer. `unknown`: it is silent too. `null`: it was not asked. */
+  readonly silentLeaderRole: ServerRole | null
   /** Former primaries that still take writes beside the leader. */
   readonly strayPrimaries?: readonly StrayPrimary[]
   readonly raftGroup?: RaftGroup | null
@@ -151,9 +151,9 @@ export function primariesWithoutAgent(facts: ClusterFacts): readonly string[] {
  * Whether a member has heard from the DCS within about one cycle. If the member does not say when it last did, the reporting member's time is used.
  * @param name the member, by default the one that reports the status
  */
-export function hasRecentDcsContact(facts: ClusterFacts, name = facts.teller): boolean {
+export function hasRecentDcsContact(facts: ClusterFacts, name = facts.reporter): boolean {
   const report = reportOf(facts, name)
-  const heardMsAgo = (name === facts.teller ? null : report?.storeHeardMsAgo) ?? facts.storeHeardMsAgo
+  const heardMsAgo = (name === facts.reporter ? null : report?.storeHeardMsAgo) ?? facts.storeHeardMsAgo
   return !report?.isStoreSilent && heardMsAgo <= facts.settings.loopWaitMs + 3_000
 }
 

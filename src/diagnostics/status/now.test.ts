@@ -236,7 +236,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     'not-known: n1 is no longer primary: the DCS does not answer it, and failsafe_mode needs an answer from every member. There is no primary, unless n3 (no answer) has taken over.',
   ],
   'the owner of the lock does not answer': [
-    { members: { n1: null }, facts: { silentOwner: 'not-running' } },
+    { members: { n1: null }, facts: { silentLeaderRole: 'not-running' } },
     'not-writable: n1 has the leader lock, its agent does not answer, and its PostgreSQL takes no writes. Its leader lock ends within 25 s unless it comes back. Then n2 or n3 takes over by itself.',
   ],
 }
@@ -346,13 +346,13 @@ describe('the verdict on whether clients can write', () => {
   })
 
   test("if the leader's agent does not answer but its PostgreSQL says that it is a primary, the verdict is writable", () => {
-    const { verdict } = clusterStateOf(factsOf({ members: { n1: null }, facts: { silentOwner: 'primary' } }))
+    const { verdict } = clusterStateOf(factsOf({ members: { n1: null }, facts: { silentLeaderRole: 'primary' } }))
     assert.equal(verdict.code, 'writable')
     assert.match(verdict.sentence, /its agent does not answer: its PostgreSQL does\. Its leader lock ends within 25 s/)
   })
 
   test("if neither the leader's agent nor its PostgreSQL answers the reporting member, the verdict is unknown, because clients may still reach them", () => {
-    const { verdict } = clusterStateOf(factsOf({ members: { n1: null }, facts: { silentOwner: 'unknown' } }))
+    const { verdict } = clusterStateOf(factsOf({ members: { n1: null }, facts: { silentLeaderRole: 'unknown' } }))
     assert.equal(verdict.code, 'not-known')
     assert.match(
       verdict.sentence,
@@ -1026,7 +1026,7 @@ describe('the built-in Raft', () => {
 
 test('a cluster of one host has no problem, but is marked as lacking a failover unless expect_redundancy is false', () => {
   const alone = (config: JsonObject) => {
-    const facts = factsOf({ config, fit: [], facts: { teller: 'n1' } })
+    const facts = factsOf({ config, fit: [], facts: { reporter: 'n1' } })
     return readState(JSON.parse(JSON.stringify(clusterStateOf({ ...facts, members: facts.members.slice(0, 1) }))))
   }
   assert.deepEqual([alone({})?.problems, alone({})?.lacksFailover], [[], true])

@@ -34,7 +34,7 @@ export type { ClusterState, MemberState }
 
 /** Derives all that `status` and the dashboard show from the facts that one member has collected. */
 export function clusterStateOf(facts: ClusterFacts): ClusterState {
-  const { at, teller, scope, view, settings, storeHeardMsAgo } = facts
+  const { at, reporter, scope, view, settings, storeHeardMsAgo } = facts
   const request = pendingRequest(view.failover)
   const { leader, voters, quorum } = view.sync
   const verdict = verdictOf(facts)
@@ -49,7 +49,7 @@ export function clusterStateOf(facts: ClusterFacts): ClusterState {
   )
   return {
     at,
-    teller,
+    teller: reporter,
     scope,
     verdict,
     // If clients are not served and no problem explains that, the verdict itself is listed as one.
@@ -98,9 +98,8 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
   const upstream = report?.upstream == null ? null : memberAt(facts, report.upstream)
   // The sync state comes from `pg_stat_replication` of the member's upstream, which is taken to be the leader if no other member is.
   const sender = facts.members.find((one) => one.name === upstream) ?? leader
-  // `silentOwner` is `unknown` if neither the lock holder's agent nor its PostgreSQL answers. A WAL receiver calls itself streaming until
-  // wal_receiver_timeout, even if the host of its sender has lost power.
-  const isSenderLost = facts.silentOwner === 'unknown' && upstream === lockOwner(facts.view)
+  // A WAL receiver calls itself streaming until wal_receiver_timeout, even if the host of its sender has lost power.
+  const isSenderLost = facts.silentLeaderRole === 'unknown' && upstream === lockOwner(facts.view)
   return {
     name,
     apiUrl: seen.apiUrl,

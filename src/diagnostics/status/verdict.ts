@@ -301,16 +301,15 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       if (!silent || !hasRecentDcsContact(facts)) return null
       const { name, silentForMs } = silent
       const next = afterLockExpiryText(facts, silentForMs)
-      // `facts.silentOwner` is what the lock holder's PostgreSQL has answered when it was asked directly.
-      if (facts.silentOwner === 'primary')
+      if (facts.silentLeaderRole === 'primary')
         return say('writable', `${name} leads, and its agent does not answer: its PostgreSQL does. ${next}`)
-      if (facts.silentOwner === null)
+      if (facts.silentLeaderRole === null)
         return say('not-known', `${name} has the leader lock, and its agent does not answer. ${next}`)
       // The host may be lost, or only the route to it. In the second case, clients elsewhere may still write.
-      if (facts.silentOwner === 'unknown')
+      if (facts.silentLeaderRole === 'unknown')
         return say(
           'not-known',
-          `${name} has the leader lock, and neither its agent nor its PostgreSQL answers ${facts.teller}. ${next}`,
+          `${name} has the leader lock, and neither its agent nor its PostgreSQL answers ${facts.reporter}. ${next}`,
         )
       return say(
         'not-writable',
@@ -357,13 +356,13 @@ export function primariesOf(facts: ClusterFacts): {
   readonly primaries: readonly string[]
   readonly leader: string | null
 } {
-  const silentOwner = facts.silentOwner === 'primary' ? lockOwner(facts.view) : null
+  const silentPrimary = facts.silentLeaderRole === 'primary' ? lockOwner(facts.view) : null
   const answering = answeringMembers(facts)
     .filter(isPrimary)
     .map(({ name }) => name)
   return {
-    primaries: [...(silentOwner === null ? [] : [silentOwner]), ...answering, ...primariesWithoutAgent(facts)],
-    leader: leaderOf(facts)?.name ?? silentOwner,
+    primaries: [...(silentPrimary === null ? [] : [silentPrimary]), ...answering, ...primariesWithoutAgent(facts)],
+    leader: leaderOf(facts)?.name ?? silentPrimary,
   }
 }
 
@@ -377,7 +376,7 @@ export function verdictOf(facts: ClusterFacts): Verdict {
   const store = hasRecentDcsContact(facts) ? '' : ` The DCS has not answered for ${spanText(facts.storeHeardMsAgo)}.`
   return withPauseWarning(
     facts,
-    say('not-known', `${facts.teller} cannot tell whether there is a primary.${unheard}${store}`),
+    say('not-known', `${facts.reporter} cannot tell whether there is a primary.${unheard}${store}`),
   )
 }
 

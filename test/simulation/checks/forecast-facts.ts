@@ -54,14 +54,14 @@ interface Asking {
   readonly misaddressed?: readonly string[]
 }
 
-/** What the REST server of `teller` gathers for `status`. The questions go over the simulated network. */
+/** What the REST server of `reporter` gathers for `status`. The questions go over the simulated network. */
 export async function factsSeenBy(
   world: World,
-  teller: Agent,
+  reporter: Agent,
   group: () => RaftGroup | null,
-  { lost = teller.host.incarnations === 1 ? [...world.hosts.keys()] : [], misaddressed = [] }: Asking = {},
+  { lost = reporter.host.incarnations === 1 ? [...world.hosts.keys()] : [], misaddressed = [] }: Asking = {},
 ): Promise<ClusterFacts | null> {
-  const { memory, peers, clock, name: self } = teller.ha
+  const { memory, peers, clock, name: self } = reporter.ha
   const view = memory.store.view ?? memory.store.lastLeaderView
   if (!view) return null
   const budget = budgetOf(clock, ASK_MS, new AbortController().signal)
@@ -86,17 +86,17 @@ export async function factsSeenBy(
   const facts: ClusterFacts = {
     ...cluster,
     at: 0,
-    teller: self,
+    reporter: self,
     scope: 'forecast',
     storeHeardMsAgo: elapsedMs(memory.store.trust.readAt, clock.now()),
-    silentOwner: null,
+    silentLeaderRole: null,
     members: members.sort((a, b) => a.name.localeCompare(b.name)),
     raftGroup: group(),
     ...(world.quorum && { storeServers: world.quorum.servers(self) }),
     candidates: previewSuccession(cluster, leader, heard),
     standbysOf: (primary, lost) => previewStandbys(cluster, primary, lost),
   }
-  const fresh = needsFreshView(facts) ? await freshView(world, teller) : null
+  const fresh = needsFreshView(facts) ? await freshView(world, reporter) : null
   return fresh ? { ...facts, view: fresh, storeHeardMsAgo: 0 } : facts
 }
 

@@ -110,7 +110,7 @@ test('whichever member is asked, a clock is blamed only if most others agree', (
     itemsOf(facts)
       .map(({ member, text }) => `${member}: ${text}`)
       .join()
-  for (const facts of [{ teller: 'n1', at: NOW - 7_200_000 }, {}]) {
+  for (const facts of [{ reporter: 'n1', at: NOW - 7_200_000 }, {}]) {
     assert.equal(told(factsOf({ members, facts })), 'n1: its clock is 2 h off')
     assert.equal(told(pair(factsOf({ members, facts }))), 'n2: its clock is 2 h ahead of that of n1')
   }
@@ -184,8 +184,8 @@ test('a failover from a stalled synchronous primary names a loss if some commits
 
 test('a standby is not called streaming while neither the agent nor the PostgreSQL of its sender answers', () => {
   const members = { n1: null, n2: replica({}, { upstream: 'n1:5432' }) }
-  const state = (silentOwner: 'unknown' | 'primary'): unknown =>
-    clusterStateOf(factsOf({ members, facts: { silentOwner } })).members[1]?.state
+  const state = (silentLeaderRole: 'unknown' | 'primary'): unknown =>
+    clusterStateOf(factsOf({ members, facts: { silentLeaderRole } })).members[1]?.state
   assert.deepEqual([state('unknown'), state('primary')], ['running', 'streaming'])
 })
 

@@ -138,9 +138,9 @@ test('a remedy read from another agent\'s status is treated as losing commits un
 
 test('status warns when commits exist on only one server, but not in a cluster of one server or while commits wait for a standby', () => {
   const says = (problems: readonly Problem[]): boolean => problems.some(({ reason }) => reason === 'single_copy')
-  const healthy = factsOf({ fit: [], facts: { teller: 'n1' } })
+  const healthy = factsOf({ fit: [], facts: { reporter: 'n1' } })
   const alone = (retained: readonly string[]): readonly Problem[] => {
-    const facts = factsOf({ keys: { status: { retain_slots: retained } }, fit: [], facts: { teller: 'n1' } })
+    const facts = factsOf({ keys: { status: { retain_slots: retained } }, fit: [], facts: { reporter: 'n1' } })
     return clusterStateOf({ ...facts, members: healthy.members.slice(0, 1) }).problems
   }
   assert.ok(says(problemsIn('one of two servers is off')))

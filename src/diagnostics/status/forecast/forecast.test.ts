@@ -53,12 +53,12 @@ function seen({ servers = ['n1', 'n2'], voters = servers, silent = [], ...scene 
   }))
   const facts: ClusterFacts = {
     at: 1,
-    teller: 'n1',
+    reporter: 'n1',
     scope: 'orders',
     view: { ...EMPTY_VIEW, leader: { name: 'n1', version: version('1'), session: null }, members, ...scene.view },
     settings: clusterSettings(scene.config ?? {}, DEFAULT_TIMING),
     storeHeardMsAgo: 0,
-    silentOwner: null,
+    silentLeaderRole: null,
     members: servers.map((name) => ({
       name,
       apiUrl: null,

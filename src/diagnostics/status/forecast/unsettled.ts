@@ -1,7 +1,7 @@
 /**
  * `status` forecasts what the loss of each host would do. That forecast holds only for a settled cluster: the DCS, as last read, agrees with what the
  * members say now, and no member is between two states. Otherwise a loss may end differently, because a view is up to a cycle old and the agents act
- * on their own. This file says why a cluster is not settled. `teller` is the member that compiles the status.
+ * on their own. This file says why a cluster is not settled.
  */
 import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
 import { isNofailover, isNostream, type Tags } from '../../../cluster/keys/tags.ts'
@@ -20,11 +20,11 @@ import { isSyncKeyInForce } from './commit-safety.ts'
 
 /** Why the keys that the leader maintains cannot be relied on; `null`: they can. */
 export function whyKeysAreUnsettled(facts: ClusterFacts, leader: AnsweringMember): string | null {
-  const { view, teller, settings } = facts
-  const lastRead = (key: string): string => `the ${key} key that ${teller} last read`
-  if (!hasRecentDcsContact(facts)) return `${teller} does not reach the DCS`
+  const { view, reporter, settings } = facts
+  const lastRead = (key: string): string => `the ${key} key that ${reporter} last read`
+  if (!hasRecentDcsContact(facts)) return `${reporter} does not reach the DCS`
   // The reporting member asks only the members in its view, so without a member key it has not asked itself.
-  if (!memberNamed(view, teller)) return `${teller} has no member key yet`
+  if (!memberNamed(view, reporter)) return `${reporter} has no member key yet`
   if (isLeaderChanging(facts, leader)) return 'a change of leader is under way'
   if (lockOwner(view) !== leader.name) return `${lastRead('leader')} does not name ${leader.name}`
   if (!isSyncKeyInForce(facts, leader))

@@ -104,7 +104,7 @@ function silence(member: SeenMember, facts: ClusterFacts): Found {
 /** Whether the member has a key, and its PostgreSQL answers or is connected to another member. */
 function showsLife(facts: ClusterFacts, name: string): boolean {
   if (!hasRecentDcsContact(facts) || !memberNamed(facts.view, name)) return false
-  if (name === lockOwner(facts.view) && facts.silentOwner === 'primary') return true
+  if (name === lockOwner(facts.view) && facts.silentLeaderRole === 'primary') return true
   return answeringMembers(facts).some(({ report }) => report.standbys.some((one) => one.name === name))
 }
 
@@ -160,7 +160,7 @@ function strictModeWithoutStandby({ name, report }: AnsweringMember, facts: Clus
 
 /** A reporting member that cannot write its own Raft log finds the DCS down, even if the rest of the cluster is fine. */
 export function hasReporterDiskFault(facts: ClusterFacts): boolean {
-  const report = reportOf(facts, facts.teller)
+  const report = reportOf(facts, facts.reporter)
   if (!report) return false
   return hasStall(report, 'disk_stalled') || hasProblem(report, 'raft_storage')
 }

@@ -90,13 +90,13 @@ function splitBrain(facts: ClusterFacts): Found | null {
 /** If the reporting member's own disk may be the cause, the problem is that member's. */
 function dcsSilentForReporter(facts: ClusterFacts): Found | null {
   if (hasRecentDcsContact(facts) || hasReporterDiskFault(facts)) return null
-  const { view, settings, members, teller, storeHeardMsAgo: forMs } = facts
+  const { view, settings, members, reporter, storeHeardMsAgo: forMs } = facts
   // Any silent member may have led since the DCS was last read.
   const names = new Set([lockOwner(view) ?? lastLeaderOf(view) ?? [], members.map(({ name }) => name)].flat())
   const unheard = [...names].filter((name) => !members.some((one) => one.name === name && one.report !== null))
   const startFirst = syncMode(settings) === 'off' ? unheard : []
   const [isRaft, hasFailsafe] = [Boolean(facts.raftGroup), settings.failsafeMode]
-  return lostMajority(facts) ?? found('dcs_silent', { teller, forMs, isRaft, hasFailsafe, startFirst })
+  return lostMajority(facts) ?? found('dcs_silent', { teller: reporter, forMs, isRaft, hasFailsafe, startFirst })
 }
 
 function localCommits(facts: ClusterFacts): Found | null {

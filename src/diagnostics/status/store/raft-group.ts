@@ -53,7 +53,14 @@ export function lostMajority(facts: ClusterFacts): Found | null {
   const last = lockOwner(facts.view) ?? lastLeaderOf(facts.view)
   const hosts = absent.map((one) => hostAt(facts, one)).sort((a, b) => Number(b === last) - Number(a === last))
   const survivor = bestSurvivor(facts)
-  return found('raft_majority_lost', { teller: facts.teller, present: present.length, needed, absent, hosts, survivor })
+  return found('raft_majority_lost', {
+    teller: facts.reporter,
+    present: present.length,
+    needed,
+    absent,
+    hosts,
+    survivor,
+  })
 }
 
 /** Returns the member at a Raft address, or the address for a witness. */
@@ -77,7 +84,7 @@ export function absentVoters(facts: ClusterFacts): Found | null {
   // If the Raft address of a silent member is unknown, any absent voter may be that member.
   if (absent.length === 0 || silentAddresses.includes(undefined) || !hasRecentDcsContact(facts)) return null
   const lost = absent.flatMap((address) => removable(facts, address, address) ?? [])
-  return found('voter_absent', { teller: facts.teller, absent, lost })
+  return found('voter_absent', { teller: facts.reporter, absent, lost })
 }
 
 /** Returns `null` if the silent member is in no group, or may still be running. */

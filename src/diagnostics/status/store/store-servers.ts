@@ -1,6 +1,6 @@
 /**
  * The part of `status` about an external DCS, such as etcd. It reports DCS servers that are down or too few, and adds a caveat to the failover
- * forecast if the DCS might lose its quorum together with a member's host. `teller` is the member that has compiled the report.
+ * forecast if the DCS might lose its quorum together with a member's host.
  */
 
 import { type Found, found } from '../../../cluster/problems/table.ts'
@@ -34,7 +34,7 @@ export function dcsQuorumCaveat(
  * seen such a cluster as healthy.
  */
 export function storeProblems(
-  { storeServers, teller, settings }: ClusterFacts,
+  { storeServers, reporter, settings }: ClusterFacts,
   layout: Layout | null,
 ): readonly Found[] {
   if (!storeServers) return []
@@ -45,7 +45,7 @@ export function storeProblems(
   if (down.length + unknown.length > 0)
     return [
       found('dcs_server_absent', {
-        teller,
+        teller: reporter,
         down,
         unknown,
         total: storeServers.length,

@@ -146,7 +146,7 @@ export const INCIDENTS = {
     settled({
       members: { n1: leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } }), n2: null },
       config: STRICT,
-      facts: { teller: 'n1', ...verdicts({ n2: 'unreachable' }) },
+      facts: { reporter: 'n1', ...verdicts({ n2: 'unreachable' }) },
     }),
   ),
   'the standby that a failover has left cannot load its updated library': withRaft({
@@ -159,7 +159,7 @@ export const INCIDENTS = {
     fit: [],
   }),
   'one of two servers is off': pair(
-    settled({ members: { n2: null }, facts: { teller: 'n1', ...verdicts({ n2: 'unreachable' }) } }),
+    settled({ members: { n2: null }, facts: { reporter: 'n1', ...verdicts({ n2: 'unreachable' }) } }),
   ),
   'one of three Raft hosts is off': withRaft({
     members: { n3: null },

@@ -68,7 +68,7 @@ export function factsOf({ members, keys = {}, config = {}, facts = {}, fit = ['n
   })
   return {
     at: NOW,
-    teller: 'n2',
+    reporter: 'n2',
     scope: 'orders',
     view: viewFromKeys(new Map(stored)),
     settings: clusterSettings(config, DEFAULT_TIMING),
@@ -76,7 +76,7 @@ export function factsOf({ members, keys = {}, config = {}, facts = {}, fit = ['n
     members: seen,
     candidates: fit.map((member) => ({ member, verdict: 'fit' })),
     standbysOf: (...gone) => Object.keys(answers).filter((name) => !gone.includes(name)),
-    silentOwner: null,
+    silentLeaderRole: null,
     ...facts,
   }
 }
