@@ -4,7 +4,6 @@ import { cpuMsWithChildren, processTitle, processTree } from '../../test/harness
 import { Session } from '../../test/harness/sql.ts'
 import { sleep } from '../../test/harness/wait.ts'
 import { HEAL_MS } from '../bench.ts'
-import { median } from '../rows.ts'
 import type { Figures } from '../run.ts'
 import { expect, psql } from './programs.ts'
 import type { StagePlan } from './stage.ts'
@@ -44,7 +43,7 @@ export async function monitor({ stage, primary, measure }: Turn): Promise<void> 
 
 /**
  * The three kinds of window take turns, so that a change of the machine's load affects them alike. That also keeps scrapes six seconds apart: more
- * frequent ones would count as an open dashboard, for which the agent polls the DCS. The median leaves out the rare tasks of an agent.
+ * frequent ones would count as an open dashboard, for which the agent polls the DCS.
  */
 async function cpuFigures(primary: Member): Promise<Figures> {
   const roots = [primary.agentPid, primary.postmasterPid()].filter((pid) => pid !== null)
@@ -65,10 +64,15 @@ async function cpuFigures(primary: Member): Promise<Figures> {
       metrics: await cpuMsOfWindow('/metrics'),
       cluster: await cpuMsOfWindow('/cluster'),
     })
-  const idleMs = median(rounds.map(({ idle }) => idle))
+  const idleMs = secondLowest(rounds.map(({ idle }) => idle))
   return {
     cycleCpuMs: idleMs / CYCLES,
-    metricsCpuMs: median(rounds.map(({ metrics }) => metrics)) - idleMs,
-    clusterCpuMs: median(rounds.map(({ cluster }) => cluster)) - idleMs,
+    metricsCpuMs: secondLowest(rounds.map(({ metrics }) => metrics)) - idleMs,
+    clusterCpuMs: secondLowest(rounds.map(({ cluster }) => cluster)) - idleMs,
   }
+}
+
+/** This leaves out an agent's less frequent work. A median would not, because the test logins and test connections fall into up to half of the windows. */
+function secondLowest(values: readonly number[]): number {
+  return values.toSorted((a, b) => a - b)[1] ?? Number.NaN
 }

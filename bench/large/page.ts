@@ -175,7 +175,7 @@ ${sizes.map((size) => sizeSection(all, size)).join('\n\n')}
 
 ## Many databases and connections
 
-A primary with ${CROWD.databases} databases and ${CROWD.connections} idle connections, on etcd, with a \`loop_wait\` of 1 s. The time is that of the agent and its sessions together. Each route is asked every six seconds.
+A primary with ${CROWD.databases} databases and ${CROWD.connections} idle connections, on etcd, with a \`loop_wait\` of 1 s. The time is that of the agent and its sessions together. Each route is asked every six seconds. A cycle's time leaves out less frequent work, such as test logins.
 
 ${cpuTable(all)}
 
