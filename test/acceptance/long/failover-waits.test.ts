@@ -95,7 +95,7 @@ test('in strict quorum mode, a preferred winner that cannot be promoted passes t
   symlinkSync('/nonexistent/promote', join(n2.dataDir, 'promote'))
   await n1.killHost()
   await until('status names the wait', LIMIT_MS, async () =>
-    /n2 has the lock and is not promoted yet.* it passes the lock/.test(await status()),
+    /n2 has the leader lock and is not promoted yet.* it passes the leader lock/.test(await status()),
   )
   t.diagnostic(await status())
   await until('n3 is promoted', LIMIT_MS, async () => !(await isStandby(n3)))

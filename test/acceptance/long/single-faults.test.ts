@@ -91,7 +91,7 @@ fault(
   'when default_transaction_read_only is on, status says that the cluster is not writable, and to turn that setting off',
   async (leader) => {
     await commitLocally(leader, 'ALTER SYSTEM SET default_transaction_read_only = on', 'SELECT pg_reload_conf()')
-    await namesFirst(cluster, /^\w+: default_transaction_read_only is on.*Turn it off where it is set/, /NOT WRITABLE/)
+    await namesFirst(cluster, /^\w+: default_transaction_read_only is on.*ALTER SYSTEM RESET/, /NOT WRITABLE/)
     await commitLocally(leader, 'ALTER SYSTEM RESET default_transaction_read_only', 'SELECT pg_reload_conf()')
   },
 )

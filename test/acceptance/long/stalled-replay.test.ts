@@ -85,7 +85,7 @@ told(
     await a.sql('CREATE TABLE orders (id int)')
     await replayWaitsFor(c, 'RecoveryApplyDelay')
     await a.rest('PATCH', '/config', { synchronous_mode_strict: true })
-    await statusMatches(cluster, /b\s+would\s+lead\s+but\s+take\s+no\s+writes[\s\S]*up\s+to\s+(1\s+h|60\s+min)/)
+    await statusMatches(cluster, /b would be promoted, but commits would block.*up to (1 h|60 min)/)
     await a.rest('PATCH', '/config', { synchronous_mode_strict: false })
     await statusMatches(cluster, /b\s+takes\s+over/)
     await assertQuickFailover(a)
