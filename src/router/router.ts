@@ -241,8 +241,8 @@ export class Router {
         void this.#hold(action.handover)
         this.#members.pollPatroniNow()
         return
-      case 'point': {
-        const { to, cut } = action
+      case 'redirect': {
+        const { to, disconnectsOldServer } = action
         const didServeReaders = this.#readers.chosen.some(({ member }) => member === before.target?.member)
         const proxies = this.#haproxies.map((haproxy) => haproxy.routeTo(to))
         const areRouted = await this.#routePoolers(to)
@@ -254,7 +254,7 @@ export class Router {
         }
         // A router that has just started does not know the old primary. But a failover may have preceded its start, so it closes the connections
         // to each former server that gives no sign of life.
-        if (cut) this.#disconnectClients(didServeReaders ? 'all' : 'writers')
+        if (disconnectsOldServer) this.#disconnectClients(didServeReaders ? 'all' : 'writers')
         else if (before.target === null && areRouted) this.#disconnectClients('on dead servers')
         return
       }
@@ -264,7 +264,7 @@ export class Router {
           `${scope}: clients go on at ${before.target?.member ?? 'the same server'}${this.#holdTimeText(before)}`,
         )
         return
-      case 'let go':
+      case 'give up':
         await this.#routePoolers(before.target)
         log.warning(`${scope}: no member can be written to${this.#holdTimeText(before)}: clients see errors`)
     }

@@ -7,7 +7,7 @@ import type { MemberSeen, Target } from './route.ts'
 const TARGET: Target = { member: 'a', host: 'a', port: 5432, timeline: 5, systemIdentifier: '7', epoch: 0 }
 
 function seen(member: string, reads: boolean, more: Partial<MemberSeen> & { readonly port?: number } = {}): MemberSeen {
-  const { port = 5432, ...state } = more
+  const { port = 5432, ...overrides } = more
   const common = {
     seq: '',
     scope: 's',
@@ -17,8 +17,8 @@ function seen(member: string, reads: boolean, more: Partial<MemberSeen> & { read
     members: {},
     handover: null,
   } as const
-  const picture = { ...common, member, host: member, port, server: 'standby', reads } as const
-  return { picture, isAnswering: true, hasBeenAsked: true, refuses: false, ...state }
+  const state = { ...common, member, host: member, port, server: 'standby', reads } as const
+  return { state, isAnswering: true, hasBeenAsked: true, isServerUnreachable: false, ...overrides }
 }
 
 const names = ({ chosen }: Readers): string => chosen.map(({ member }) => member).join()

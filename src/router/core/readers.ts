@@ -1,6 +1,6 @@
 /*
- * Chooses the standbys to which the router sends read-only clients. A standby qualifies if its last report (`picture`) says that it serves reads, and
- * if it has the same site and system identifier as the primary (`target`).
+ * Chooses the standbys to which the router sends read-only clients. A standby qualifies if its last report says that it serves reads, and
+ * if it has the same site and system identifier as the primary.
  */
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { MemberSeen, Target } from './route.ts'
@@ -30,10 +30,10 @@ export function fitReaders(
   target: Target | null,
   fitness: 'reads' | 'readsWithoutPrimary' = 'reads',
 ): readonly Reader[] {
-  return members.flatMap(({ picture, isAnswering, isOfPartner }): Reader[] => {
-    if (isOfPartner !== target?.isOfPartner || !isAnswering || !picture?.[fitness]) return []
-    if (target && picture.systemIdentifier !== target.systemIdentifier) return []
-    return [{ member: picture.member, host: picture.host, port: picture.port }]
+  return members.flatMap(({ state, isAnswering, isOfPartner }): Reader[] => {
+    if (isOfPartner !== target?.isOfPartner || !isAnswering || !state?.[fitness]) return []
+    if (target && state.systemIdentifier !== target.systemIdentifier) return []
+    return [{ member: state.member, host: state.host, port: state.port }]
   })
 }
 

@@ -24,13 +24,13 @@ export interface Target {
 /** One member as the router knows it. */
 export interface MemberSeen {
   /** The member's last answer, or `null` before its first. */
-  readonly picture: RoutingState | null
-  /** The member's REST server answers. While it does not, its last answer in `picture` does not count as current. */
+  readonly state: RoutingState | null
+  /** The member's REST server answers. While it does not, its last answer does not count as current. */
   readonly isAnswering: boolean
   /** The first request to the member has ended, with or without an answer. */
   readonly hasBeenAsked: boolean
   /** The member's REST server is silent, and its PostgreSQL accepts no connections either. */
-  readonly refuses: boolean
+  readonly isServerUnreachable: boolean
   /** It belongs to the cluster in the other site, which the configuration calls `partner`. */
   readonly isOfPartner?: true
 }
@@ -66,12 +66,12 @@ export type Action =
   | { readonly kind: 'none' }
   /** Makes the clients of this server wait. With a `handover`, the primary has announced a planned stop, and waits to hear that they are held. */
   | { readonly kind: 'hold'; readonly of: Target; readonly handover: Handover | null }
-  /** Sends clients to another server, and ends the hold. With `cut`, connections that still hang on the old server are closed. */
-  | { readonly kind: 'point'; readonly to: Target; readonly cut: boolean }
+  /** Sends clients to another server, and ends the hold. */
+  | { readonly kind: 'redirect'; readonly to: Target; readonly disconnectsOldServer: boolean }
   /** Ends the hold, and clients continue on the same server. */
   | { readonly kind: 'resume' }
   /** Ends the hold although there is no primary, so clients see errors. */
-  | { readonly kind: 'let go' }
+  | { readonly kind: 'give up' }
 
 /** The input of a decision. `holdLimitMs` is the longest time for which clients are held. */
 export interface Facts {

@@ -21,7 +21,7 @@ const target = (member: string, timeline: number): Target => ({
 })
 
 function seen(member: string, timeline: number | null, more: Partial<RoutingState & MemberSeen> = {}): MemberSeen {
-  const { isAnswering = true, hasBeenAsked = true, refuses = false, ...picture } = more
+  const { isAnswering = true, hasBeenAsked = true, isServerUnreachable = false, ...state } = more
   const server = timeline === null ? 'standby' : 'writable'
   const own = {
     seq: '1',
@@ -36,10 +36,10 @@ function seen(member: string, timeline: number | null, more: Partial<RoutingStat
     port: 5432,
   } as const
   return {
-    picture: { ...own, members: {}, handover: null, ...picture },
+    state: { ...own, members: {}, handover: null, ...state },
     isAnswering,
     hasBeenAsked,
-    refuses,
+    isServerUnreachable,
   }
 }
 
@@ -76,14 +76,14 @@ const CASES: readonly Case[] = [
     'clients go to the new primary as soon as it takes writes, even before the old one reports that it has stopped',
     HELD,
     [seen('a', 5, { handover: HANDOVER }), seen('b', 6)],
-    'point',
+    'redirect',
   ],
-  ['held clients resume when the planned stop is called off', HELD, [seen('a', 5)], 'back'],
+  ['held clients resume when the planned stop is called off', HELD, [seen('a', 5)], 'resume'],
   [
     'held clients resume when the primary has restarted and is still the primary',
     HELD,
     [seen('a', 5), seen('b', null)],
-    'back',
+    'resume',
   ],
   [
     'clients stay held while the primary has stopped as planned and there is no new one yet',
@@ -95,7 +95,7 @@ const CASES: readonly Case[] = [
     'held clients are released if there is no primary when the hold limit runs out',
     { ...HELD, hold: { since: at(70_000), handover: 'h1' } },
     [seen('b', null)],
-    'let go',
+    'give up',
   ],
   [
     'clients are not held again if there is still no primary after the hold limit',
@@ -125,7 +125,7 @@ const CASES: readonly Case[] = [
   [
     "clients are held when the primary's agent is silent and its PostgreSQL accepts no connections",
     ON_A,
-    [seen('a', 5, { isAnswering: false, refuses: true })],
+    [seen('a', 5, { isAnswering: false, isServerUnreachable: true })],
     'lost',
   ],
   ['clients stay on the primary if only its agent is silent', ON_A, [seen('a', 5, { isAnswering: false })], null],
@@ -133,7 +133,7 @@ const CASES: readonly Case[] = [
     'clients go to the new primary after a failover',
     LOST,
     [seen('a', 5, { isAnswering: false }), seen('b', 6)],
-    'point',
+    'redirect',
   ],
   [
     'clients stay on the new primary when the old primary comes back',
@@ -151,7 +151,7 @@ const CASES: readonly Case[] = [
     'clients go to the primary that matriarchctl recover made, even on the same timeline as the lost primary',
     LOST,
     [seen('a', 5, { isAnswering: false, recoveredAt: 0 }), seen('b', 5, { recoveredAt: 9 })],
-    'point',
+    'redirect',
   ],
   [
     'clients stay on the recovered primary when the lost hosts return with a primary on a later timeline',
@@ -169,13 +169,13 @@ const CASES: readonly Case[] = [
     'clients leave a primary of the lost hosts when the router finds the primary that matriarchctl recover made',
     ON_A,
     [seen('a', 5, { recoveredAt: 0 }), seen('b', 4, { recoveredAt: 9 })],
-    'point',
+    'redirect',
   ],
   [
     'after a disaster recovery, clients follow a failover to a member whose older release reports no recovered_at',
     LOST,
     [seen('a', 5, { isAnswering: false, recoveredAt: 9 }), seen('b', 6)],
-    'point',
+    'redirect',
   ],
   [
     "clients do not go to a primary with another system identifier that answers at a member's address",
@@ -187,9 +187,9 @@ const CASES: readonly Case[] = [
     'clients follow a cluster that was recreated with the same member as its primary and a new system identifier',
     LOST,
     [seen('a', 1, { systemIdentifier: '8' }), seen('b', null)],
-    'made anew',
+    'recreated cluster',
   ],
-  ['clients follow the primary when its address changes', ON_A, [seen('a', 5, { host: 'new' })], 'point'],
+  ['clients follow the primary when its address changes', ON_A, [seen('a', 5, { host: 'new' })], 'redirect'],
   [
     'clients stay where they are if no agent answers, as long as no PostgreSQL refuses connections',
     ON_A,
@@ -200,13 +200,13 @@ const CASES: readonly Case[] = [
     'a router that starts sends clients to the primary on the latest timeline once all members have answered',
     NEW,
     [seen('a', 5), seen('b', 6)],
-    'point',
+    'redirect',
   ],
   [
     'a router that started long ago chooses a primary even if its first request to one member is still open',
     NEW,
     [seen('a', 5), seen('b', null, UNTRIED)],
-    'point',
+    'redirect',
   ],
   [
     'a router that has just started chooses no primary while its first request to one member is still open',
@@ -224,7 +224,7 @@ const CASES: readonly Case[] = [
     'a router that has just started chooses a primary once its first request to the remaining member has failed',
     JUST_NOW,
     [seen('b', 6), seen('a', null, { isAnswering: false })],
-    'point',
+    'redirect',
   ],
 ]
 
@@ -245,7 +245,7 @@ test('each rule has a test case', () => {
 test('when clients move to a new primary, their connections to the old one are cut, unless it has announced its stop and then stopped', () => {
   const stopped = seen('a', null, { server: 'away' })
   const frozenInHandover = seen('a', 5, { handover: HANDOVER })
-  for (const [route, old, cut] of [
+  for (const [route, old, disconnectsOldServer] of [
     [LOST, stopped, true],
     [HELD, stopped, false],
     [HELD, frozenInHandover, true],
@@ -258,7 +258,7 @@ test('when clients move to a new primary, their connections to the old one are c
       now: at(100_000),
       holdLimitMs: HOLD_LIMIT_MS,
     })
-    assert.deepEqual(action, { kind: 'point', to: target('b', 6), cut })
+    assert.deepEqual(action, { kind: 'redirect', to: target('b', 6), disconnectsOldServer })
   }
 })
 
@@ -268,7 +268,7 @@ const anyMember = (name: string) =>
       timeline: fc.option(fc.integer({ min: 1, max: 9 })),
       server: fc.constantFrom('writable' as const, 'standby' as const, 'away' as const),
       isAnswering: fc.boolean(),
-      refuses: fc.boolean(),
+      isServerUnreachable: fc.boolean(),
       handover: fc.option(fc.constantFrom(HANDOVER, { ...HANDOVER, id: 'h2' })),
     })
     .map(({ timeline, ...more }) => seen(name, timeline, more))
@@ -307,7 +307,7 @@ test('clients move to a cluster with another system identifier only after a majo
     holdLimitMs: HOLD_LIMIT_MS,
   })
   const { action } = decideRoutingStep(facts([seen('a', null), seen('b', 1, next)]))
-  assert.equal(action.kind === 'point' && action.to.member, 'b')
+  assert.equal(action.kind === 'redirect' && action.to.member, 'b')
   assert.equal(decideRoutingStep(facts([seen('a', null), seen('b', 9, { systemIdentifier: '9' })])).action.kind, 'none')
 })
 
@@ -325,7 +325,7 @@ test('a router that starts while clients wait counts the hold limit from the sta
     decideRoutingStep({ members, route, now: at(ms), holdLimitMs: HOLD_LIMIT_MS })
   const found = { foundWaitingSince: at(85_000) }
   const { route } = next({ ...NEW, ...found }, 100_000)
-  assert.deepEqual([next(route, 104_999).rule, next(route, 105_000).rule], [null, 'let go'])
+  assert.deepEqual([next(route, 104_999).rule, next(route, 105_000).rule], [null, 'give up'])
   assert.equal(next({ ...ON_A, ...found }, 100_000).route.hold?.since, 100_000, 'that wait has ended since')
 })
 
@@ -334,7 +334,7 @@ test("a router that restarts during a planned stop counts the hold limit from th
   const next = (route: Route, ms: number) =>
     decideRoutingStep({ members, route, now: at(ms), holdLimitMs: HOLD_LIMIT_MS })
   const { route } = next(NEW, 100_000)
-  assert.deepEqual([next(route, 104_999).rule, next(route, 105_000).rule], [null, 'let go'])
+  assert.deepEqual([next(route, 104_999).rule, next(route, 105_000).rule], [null, 'give up'])
 })
 
 test('clients move to the partner site only if their own site is entirely silent, or has no primary and has become a standby cluster or a closed site', () => {
@@ -366,7 +366,7 @@ test('during a swap in which no site is promoted, clients are held until the hol
   const demoted = seen('a', null, { yieldsToPartner: true })
   assert.deepEqual(
     [ruleAt(109_999, demoted), ruleAt(110_000, demoted), ruleAt(100_000, seen('a', 6))],
-    [null, 'let go', 'point'],
+    [null, 'give up', 'redirect'],
   )
 })
 

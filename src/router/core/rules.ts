@@ -1,15 +1,9 @@
 /**
- * Decides what happens to a pooler's clients: they are sent to a new primary (`point`), made to wait (`hold`), continue on the same server
- * (`resume`), or are released without a primary (`let go`). The facts are each member's last answer to `GET /routing` (its `picture`). The `target`
- * is the server to which clients are sent now. A `handover` is a primary's announcement of a planned stop, and `isHoldExhausted` means that the clients
- * have already waited for the whole hold limit.
- *
- * Clients move in four cases:
+ * Decides where a pooler's clients go, from each member's last answer to `GET /routing`. They move in four cases:
  * - After a failover or switchover they follow the higher timeline.
- * - When a standby cluster is promoted they change sites. `isOfPartner` tells the members of the two sites apart, and a site that is a standby cluster
- *   or is closed reports `yieldsToPartner`.
+ * - When a standby cluster is promoted they change sites.
  * - After a disaster recovery they follow the member with the later `recoveredAt`, whatever its timeline.
- * - In a logical upgrade they follow the higher `epoch`, which here counts the moves between the old and the new cluster.
+ * - In a logical upgrade they follow the higher `epoch`.
  */
 import type { RoutingState } from '../../cluster/reports/routing.ts'
 import { elapsedMs } from '../../cluster/time.ts'
@@ -33,32 +27,36 @@ export const RULES: readonly Rule[] = [
     without: 'a router that starts during a switchover lets clients go on at the server that is about to stop',
     judge: (facts) => {
       const best = facts.route.target === null ? betterTarget(facts) : null
-      const handover = pictureOf(facts.members, best)?.handover
+      const handover = stateOf(facts.members, best)?.handover
       return best && handover ? { kind: 'hold', of: best, handover } : null
     },
   },
   {
-    name: 'point',
+    name: 'redirect',
     without: 'clients wait although there is a new primary',
     judge: (facts) => {
       const { target, hold } = facts.route
       const best = betterTarget(facts)
       if (!best) return null
-      // A primary that has announced its stop can still freeze before it stops, and then its connections must be closed (`cut`). They are left alone
+      // A primary that has announced its stop can still freeze before it stops, and then its connections must be closed. They are left alone
       // if it answers that it no longer takes writes.
       const hasStopped = Boolean(hold?.handover) && (targetMemberState(facts)?.server ?? 'writable') !== 'writable'
-      return { kind: 'point', to: best, cut: target !== null && target.member !== best.member && !hasStopped }
+      return {
+        kind: 'redirect',
+        to: best,
+        disconnectsOldServer: target !== null && target.member !== best.member && !hasStopped,
+      }
     },
   },
   {
-    name: 'made anew',
+    name: 'recreated cluster',
     without: 'after a cluster was recreated with the same primary, clients do not follow its next switchover',
     judge: ({ members, route: { target } }) => {
       // The clients' server is the only primary, and has a new system identifier. The target is replaced, so that it has the new cluster's timeline.
       const [only, ...others] = writableTargets(members)
       if (!only || others.length > 0 || only.member !== target?.member || only.epoch !== target.epoch) return null
       const isNewCluster = only.systemIdentifier !== null && only.systemIdentifier !== target.systemIdentifier
-      return isNewCluster ? { kind: 'point', to: only, cut: false } : null
+      return isNewCluster ? { kind: 'redirect', to: only, disconnectsOldServer: false } : null
     },
   },
   {
@@ -68,7 +66,9 @@ export const RULES: readonly Rule[] = [
       // A primary is accepted whatever its timeline once the hold limit has run out, if every member answers and there is no second one.
       const [only, ...others] = writableTargets(eligibleMembers(members, route.target))
       const isCertain = route.isHoldExhausted && members.every(({ isAnswering }) => isAnswering) && others.length === 0
-      return only && isCertain && only.member !== route.target?.member ? { kind: 'point', to: only, cut: false } : null
+      return only && isCertain && only.member !== route.target?.member
+        ? { kind: 'redirect', to: only, disconnectsOldServer: false }
+        : null
     },
   },
   {
@@ -82,18 +82,18 @@ export const RULES: readonly Rule[] = [
     },
   },
   {
-    name: 'back',
+    name: 'resume',
     without: 'clients wait although their primary did not go, or has come back',
     judge: (facts) => {
-      const picture = targetMemberState(facts)
-      return facts.route.hold && picture?.server === 'writable' && !picture.handover ? { kind: 'resume' } : null
+      const state = targetMemberState(facts)
+      return facts.route.hold && state?.server === 'writable' && !state.handover ? { kind: 'resume' } : null
     },
   },
   {
-    name: 'let go',
+    name: 'give up',
     without: 'clients wait for ever where no member becomes primary',
     judge: ({ route, now, holdLimitMs }) =>
-      route.hold && elapsedMs(route.hold.since, now) >= holdLimitMs ? { kind: 'let go' } : null,
+      route.hold && elapsedMs(route.hold.since, now) >= holdLimitMs ? { kind: 'give up' } : null,
   },
   {
     name: 'lost',
@@ -101,9 +101,9 @@ export const RULES: readonly Rule[] = [
     judge: (facts) => {
       const { hold, isHoldExhausted, target } = facts.route
       if (hold || isHoldExhausted || !target) return null
-      const member = facts.members.find(({ picture }) => picture?.member === target.member)
-      // A silent agent proves nothing by itself. Its primary is lost only if PostgreSQL accepts no connections either (`refuses`).
-      const isLost = member?.isAnswering ? member.picture?.server !== 'writable' : member?.refuses === true
+      const member = facts.members.find(({ state }) => state?.member === target.member)
+      // A silent agent proves nothing by itself. Its primary is lost only if PostgreSQL accepts no connections either.
+      const isLost = member?.isAnswering ? member.state?.server !== 'writable' : member?.isServerUnreachable === true
       return isLost ? { kind: 'hold', of: target, handover: null } : null
     },
   },
@@ -111,11 +111,11 @@ export const RULES: readonly Rule[] = [
 
 /** Returns the routing state of the member that clients are sent to now, or `null` if that member does not answer. */
 export function targetMemberState({ members, route }: Facts): RoutingState | null {
-  return pictureOf(members, route.target)
+  return stateOf(members, route.target)
 }
 
-function pictureOf(members: Facts['members'], target: Target | null): RoutingState | null {
-  return members.find(({ isAnswering, picture }) => isAnswering && picture?.member === target?.member)?.picture ?? null
+function stateOf(members: Facts['members'], target: Target | null): RoutingState | null {
+  return members.find(({ isAnswering, state }) => isAnswering && state?.member === target?.member)?.state ?? null
 }
 
 /** Returns the primary, if clients should move to it from their current target. */
@@ -127,13 +127,13 @@ function betterTarget({ members, route, now }: Facts): Target | null {
   const best = writableTargets(candidates).toSorted(
     (one, other) => other.epoch - one.epoch || other.timeline - one.timeline,
   )[0]
-  const lastOfTarget = members.find(({ picture }) => picture?.member === target?.member)?.picture
+  const lastOfTarget = members.find(({ state }) => state?.member === target?.member)?.state
   // After a disaster recovery the new primary may be on a lower timeline than the clients' current server, or on the same one.
   const isDisasterRecovery =
     best &&
     best.isOfPartner === target?.isOfPartner &&
     lastOfTarget?.systemIdentifier === best.systemIdentifier &&
-    recoveredAt(pictureOf(members, best)) > recoveredAt(lastOfTarget)
+    recoveredAt(stateOf(members, best)) > recoveredAt(lastOfTarget)
   // A promoted standby cluster may also be on a lower timeline, if the last failovers of the lost site had not reached it. It must have the same
   // system identifier, and the router must have seen it as a standby cluster.
   const isPromoted =
@@ -150,8 +150,8 @@ function betterTarget({ members, route, now }: Facts): Target | null {
 export function isOtherSiteStandby(members: Facts['members'], { target, isOtherSiteStandby: was }: Route): boolean {
   const others = members.filter(({ isAnswering, isOfPartner }) => isAnswering && isOfPartner !== target?.isOfPartner)
   // If both sites have a primary at once, as in a drill, the earlier sighting is forgotten: the other site has not taken over from this one.
-  if (writableTargets(others).length > 0) return was === true && pictureOf(members, target)?.server !== 'writable'
-  return was === true || others.some(({ picture }) => picture?.yieldsToPartner && picture.server === 'standby')
+  if (writableTargets(others).length > 0) return was === true && stateOf(members, target)?.server !== 'writable'
+  return was === true || others.some(({ state }) => state?.yieldsToPartner && state.server === 'standby')
 }
 
 /**
@@ -164,12 +164,12 @@ function eligibleMembers(members: Facts['members'], target: Target | null): Fact
   if (target === null) return members
   const ownSite = members.filter(({ isOfPartner }) => isOfPartner === target.isOfPartner)
   const answering = ownSite.filter(({ isAnswering }) => isAnswering)
-  const staying = ownSite.filter(({ picture }) => !(picture?.yieldsToPartner && picture.handover))
-  const yields = writableTargets(staying).length === 0 && answering.some(({ picture }) => picture?.yieldsToPartner)
+  const staying = ownSite.filter(({ state }) => !(state?.yieldsToPartner && state.handover))
+  const yields = writableTargets(staying).length === 0 && answering.some(({ state }) => state?.yieldsToPartner)
   return answering.length === 0 || yields ? members : ownSite
 }
 
-const recoveredAt = (picture: RoutingState | null): number => picture?.recoveredAt ?? 0
+const recoveredAt = (state: RoutingState | null): number => state?.recoveredAt ?? 0
 
 /**
  * Whether this member has missed a disaster recovery of its cluster: another member of its site reports a later `recovered_at`. Each site has its
@@ -179,24 +179,24 @@ const recoveredAt = (picture: RoutingState | null): number => picture?.recovered
  * hosts have elected among themselves after their return.
  */
 function hasMissedRecovery(
-  { picture, isOfPartner }: MemberSeen,
+  { state, isOfPartner }: MemberSeen,
   members: Facts['members'],
   target: Target | null,
 ): boolean {
-  if (picture?.recoveredAt === undefined) return false
+  if (state?.recoveredAt === undefined) return false
   return members
     .filter((other) => other.isOfPartner === isOfPartner)
-    .flatMap(({ isAnswering, picture: other }) =>
+    .flatMap(({ isAnswering, state: other }) =>
       other && (isAnswering || other.member === target?.member) ? [other] : [],
     )
-    .some((other) => other.systemIdentifier === picture.systemIdentifier && recoveredAt(other) > recoveredAt(picture))
+    .some((other) => other.systemIdentifier === state.systemIdentifier && recoveredAt(other) > recoveredAt(state))
 }
 
 /** Only a member itself can say that its server takes writes. */
 function writableTargets(members: Facts['members']): Target[] {
-  return members.flatMap(({ isAnswering, picture, isOfPartner }) => {
-    if (!isAnswering || picture?.server !== 'writable' || picture.timeline === null) return []
-    const { member, host, port, timeline, systemIdentifier, epoch } = picture
+  return members.flatMap(({ isAnswering, state, isOfPartner }) => {
+    if (!isAnswering || state?.server !== 'writable' || state.timeline === null) return []
+    const { member, host, port, timeline, systemIdentifier, epoch } = state
     return [{ member, host, port, timeline, systemIdentifier, epoch, ...(isOfPartner && { isOfPartner }) }]
   })
 }

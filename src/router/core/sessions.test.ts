@@ -12,8 +12,8 @@ const [PRIMARY, READERS, REPORT] = [{ kind: 'primary' }, { kind: 'readers' }, { 
 
 function seen(member: string, own: Partial<RoutingState> = {}, isAnswering = true): MemberSeen {
   const usual = { seq: '', scope: 's', systemIdentifier: '7', epoch: 0, timeline: null, members: {}, handover: null }
-  const picture: RoutingState = { ...usual, ...server(member), server: 'standby', reads: false, ...own }
-  return { picture, isAnswering, hasBeenAsked: true, refuses: false }
+  const state: RoutingState = { ...usual, ...server(member), server: 'standby', reads: false, ...own }
+  return { state, isAnswering, hasBeenAsked: true, isServerUnreachable: false }
 }
 
 const facts = (members: readonly MemberSeen[], route: Partial<Route> = {}): SessionFacts => ({

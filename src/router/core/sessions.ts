@@ -33,7 +33,7 @@ function preferences(purpose: Purpose, { members, route }: SessionFacts): readon
       // A member whose agent is silent may still have a server that runs.
       return members
         .toSorted((one, other) => Number(other.isAnswering) - Number(one.isAnswering))
-        .map(({ picture }) => (picture?.member === purpose.member && !hasOtherData(picture, target) ? [picture] : []))
+        .map(({ state }) => (state?.member === purpose.member && !hasOtherData(state, target) ? [state] : []))
   }
 }
 
@@ -47,12 +47,12 @@ export function sessionVerdict(
   { members, route: { target } }: SessionFacts,
 ): 'keep' | 'end' | 'end if frozen' {
   if (purpose.kind === 'primary') return isSameServer(server, target) ? 'keep' : 'end'
-  const there = members.filter(({ picture }) => isSameServer(server, picture))
-  if (purpose.kind === 'readers' && there.every(({ picture }) => isDeposed(picture, target)) && there.length > 0)
+  const there = members.filter(({ state }) => isSameServer(server, state))
+  if (purpose.kind === 'readers' && there.every(({ state }) => isDeposed(state, target)) && there.length > 0)
     return 'end'
-  const picture = there.find(({ isAnswering }) => isAnswering)?.picture
-  if (!picture) return 'end if frozen'
-  return hasOtherData(picture, target) ? 'end' : 'keep'
+  const state = there.find(({ isAnswering }) => isAnswering)?.state
+  if (!state) return 'end if frozen'
+  return hasOtherData(state, target) ? 'end' : 'keep'
 }
 
 export const isSameServer = (one: Reader, other: Reader | null): boolean =>
@@ -62,7 +62,7 @@ const hasOtherData = ({ systemIdentifier }: RoutingState, target: Target | null)
   systemIdentifier !== null && systemIdentifier !== (target?.systemIdentifier ?? systemIdentifier)
 
 /** By its last report the server takes writes, although the clients have gone on to its successor. */
-function isDeposed(picture: RoutingState | null, target: Target | null): boolean {
-  if (picture?.server !== 'writable' || !target || isSameServer(picture, target)) return false
-  return (picture.timeline ?? 0) <= target.timeline
+function isDeposed(state: RoutingState | null, target: Target | null): boolean {
+  if (state?.server !== 'writable' || !target || isSameServer(state, target)) return false
+  return (state.timeline ?? 0) <= target.timeline
 }

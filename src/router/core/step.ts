@@ -1,11 +1,5 @@
-/*
- * While the primary changes, the router pauses PgBouncer, so that clients wait instead of failing. This is called a "hold". It ends when the router
- * sends the clients to a new primary (`point`), when they continue on the same server (`resume`), or when its time limit runs out without a primary
- * (`let go`).
- *
- * This file makes one such decision. The first rule of rules.ts that applies gives the action, and this file computes the state (`Route`) that the
- * next decision starts from.
- */
+// Makes one decision of the router. The first rule of rules.ts that applies gives the action, and this file computes the `Route` from which the next
+// decision starts.
 import { type Instant, later } from '../../cluster/time.ts'
 import type { Action, Facts, Route } from './route.ts'
 import { isOtherSiteStandby, RULES, targetMemberState } from './rules.ts'
@@ -37,8 +31,7 @@ function decide(facts: Facts): Step {
   }
   const { route } = facts
   const reported = targetMemberState(facts)
-  // After a hold has run out of time (`isHoldExhausted`), clients may be held again only once the target member reports a writable server, and announces no
-  // planned stop (`handover`).
+  // After a hold has run out of time, clients may be held again only once their server is writable, and announces no planned stop.
   const isHoldExhausted = route.isHoldExhausted && (reported?.server !== 'writable' || reported.handover !== null)
   return {
     action: { kind: 'none' },
@@ -60,11 +53,11 @@ function routeAfter(action: Action, { route, now }: Facts): Route {
           handover: action.handover?.id ?? null,
         },
       }
-    case 'point':
+    case 'redirect':
       return { ...route, target: action.to, hold: null, isHoldExhausted: false }
     case 'resume':
       return { ...route, hold: null, isHoldExhausted: false }
-    case 'let go':
+    case 'give up':
       return { ...route, hold: null, isHoldExhausted: true }
   }
 }

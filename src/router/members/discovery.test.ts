@@ -8,7 +8,7 @@ async function rounds(url: string, isAnswering: boolean): Promise<readonly strin
   const tried: string[] = []
   const end = new AbortController()
   const members = {
-    seen: [{ picture: null, isAnswering, hasBeenAsked: true, refuses: false }],
+    seen: [{ state: null, isAnswering, hasBeenAsked: true, isServerUnreachable: false }],
     setDnsAddresses: (urls: readonly string[]): void => {
       if (tried.push([...new Set(urls.map((one) => new URL(one).protocol))].join('')) === 6) end.abort()
     },
@@ -27,7 +27,7 @@ test('if no configured member answers, the router asks the hosts to which it las
   const asked = async (isAnswering: boolean): Promise<readonly string[]> => {
     const urls: string[] = []
     const members = {
-      seen: [{ picture: null, isAnswering, hasBeenAsked: true, refuses: false }],
+      seen: [{ state: null, isAnswering, hasBeenAsked: true, isServerUnreachable: false }],
       setDnsAddresses: (more: readonly string[]) => void urls.push(...more),
     }
     const places = { configured: ['https://192.0.2.11:8008'], hosts: ['192.0.2.14', '2001:db8::e'] }

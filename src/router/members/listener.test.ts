@@ -56,7 +56,7 @@ test('a router tries its next password when a member refuses one, and only then'
 for (const status of [401, 403])
   test(`if a member refuses the credentials with ${status}, the router reads its state without them, and warns once`, async () => {
     const { seen, log, sent } = await listen([status, status, status], PICTURE)
-    assert.deepEqual([seen.isAnswering, seen.picture, sent.length], [true, ROUTING, 3])
+    assert.deepEqual([seen.isAnswering, seen.state, sent.length], [true, ROUTING, 3])
     assert.equal(log.lines.length, 1)
     assert.match(log.lines.join(), /not let in/)
   })

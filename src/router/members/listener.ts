@@ -47,7 +47,7 @@ const ANSWER_LIMIT_MS = 1000
 const BODY_MAX = 256 * 1024
 
 /**
- * The router's connection to one member. It long-polls that member's `GET /routing` for the state of its server (its `picture`), until the signal
+ * The router's connection to one member. It long-polls that member's `GET /routing` for the state of its server, until the signal
  * aborts, and keeps the result in `seen`. It also posts the router's replies to that member. A member that runs Patroni has no such route, and is
  * polled by `PatroniMember` instead.
  */
@@ -55,8 +55,7 @@ export class MemberListener {
   readonly #parts: ListenerParts
   readonly #url: string
   readonly #patroni: PatroniMember
-  /** `isAnswering` is about the member's REST server. `refuses` means that its PostgreSQL accepts no connections either. */
-  #seen: MemberSeen = { picture: null, isAnswering: false, hasBeenAsked: false, refuses: false }
+  #seen: MemberSeen = { state: null, isAnswering: false, hasBeenAsked: false, isServerUnreachable: false }
   #lastError = ''
   /** Each refusal of the password moves on to the next authorization. */
   #passwordRefusals = 0
@@ -65,7 +64,7 @@ export class MemberListener {
   constructor(url: string, parts: ListenerParts) {
     this.#url = new URL('/routing', url).href
     this.#parts = parts
-    this.#patroni = new PatroniMember(url, parts, (picture) => this.#acceptPicture(picture))
+    this.#patroni = new PatroniMember(url, parts, (state) => this.#acceptState(state))
   }
 
   get seen(): MemberSeen {
@@ -78,11 +77,11 @@ export class MemberListener {
     while (!signal.aborted) {
       const answer = await this.#poll(signal)
       if (signal.aborted) return
-      const picture = this.#parseAnswer(answer)
-      if (picture) {
+      const state = this.#parseAnswer(answer)
+      if (state) {
         pauseMs = RETRY_MS
         this.#logChange('')
-        this.#acceptPicture(picture)
+        this.#acceptState(state)
         continue
       }
       if (answer.kind === 'response' && this.#patroni.isPatroniAnswer(answer)) {
@@ -106,9 +105,9 @@ export class MemberListener {
    */
   async #afterFailure(answer: HttpResponse | HttpFailure, signal: AbortSignal): Promise<void> {
     const isRefused = answer.kind === 'response' && (answer.status === 401 || answer.status === 403)
-    const picture = isRefused ? await this.#askWithoutCredentials(signal) : null
+    const state = isRefused ? await this.#askWithoutCredentials(signal) : null
     if (signal.aborted) return
-    if (picture) return this.#acceptPicture(picture)
+    if (state) return this.#acceptState(state)
     this.#set({ ...this.#seen, isAnswering: false, hasBeenAsked: true })
     await this.#probePostgres(signal)
   }
@@ -133,7 +132,7 @@ export class MemberListener {
   }
 
   /**
-   * Adds the coming stop of this Patroni member to its picture, as a Matriarch primary would by itself, so that the router holds its clients.
+   * Adds the coming stop of this Patroni member to its state, as a Matriarch primary would by itself, so that the router holds its clients.
    * @returns the router's answer to that hold, or `null` if the member is not a Patroni primary or no answer came in time
    */
   holdForPatroniStop(limitMs: number): Promise<HoldAnswer | null> {
@@ -167,17 +166,16 @@ export class MemberListener {
    */
   #poll(signal: AbortSignal, waits = true): Promise<HttpResponse | HttpFailure> {
     const { clock, http, router, scope } = this.#parts
-    const { picture, isAnswering: isAnsweringNow } = this.#seen
-    const since = waits && picture && isAnsweringNow ? `&since=${encodeURIComponent(picture.seq)}` : ''
+    const { state, isAnswering } = this.#seen
+    const since = waits && state && isAnswering ? `&since=${encodeURIComponent(state.seq)}` : ''
     const cluster = scope === null ? '' : `&scope=${encodeURIComponent(scope)}`
     const failing = this.#parts.isPoolerFailing() ? '&pooler=failing' : ''
-    // `reads` says that the member is a standby which may serve read-only clients.
-    const usualS = this.#parts.hasReaders && picture?.reads ? READER_WAIT_S : WAIT_S
+    const waitS = this.#parts.hasReaders && state?.reads ? READER_WAIT_S : WAIT_S
     const leaving = this.#parts.isLeaving?.() ? '&leaving=true' : ''
-    const url = `${this.#url}?router=${encodeURIComponent(router)}&wait=${usualS}${failing}${since}${cluster}${leaving}`
+    const url = `${this.#url}?router=${encodeURIComponent(router)}&wait=${waitS}${failing}${since}${cluster}${leaving}`
     return http.request(
       { method: 'GET', url, headers: this.#headers() },
-      { deadline: later(clock.now(), usualS * 1000 + GRACE_MS), connectMs: CONNECT_MS, signal, maxBodyBytes: BODY_MAX },
+      { deadline: later(clock.now(), waitS * 1000 + GRACE_MS), connectMs: CONNECT_MS, signal, maxBodyBytes: BODY_MAX },
     )
   }
 
@@ -190,21 +188,21 @@ export class MemberListener {
   /** Returns the member's state, or `null` if the request has failed or the answer is not that of a member of this cluster. */
   #parseAnswer(answer: HttpResponse | HttpFailure): RoutingState | null {
     if (answer.kind !== 'response' || answer.status !== 200) return null
-    const picture = parseRoutingState(parseJson(answer.body))
+    const state = parseRoutingState(parseJson(answer.body))
     const { scope } = this.#parts
-    return picture && (scope === null || picture.scope === scope) ? picture : null
+    return state && (scope === null || state.scope === scope) ? state : null
   }
 
   /** Probes PostgreSQL itself, because a lost agent may have left its server running, and then clients must not be disturbed. */
   async #probePostgres(signal: AbortSignal): Promise<void> {
-    const { picture } = this.#seen
+    const { state } = this.#seen
     // Only a server that was last reported as a writable primary is probed.
-    if (picture?.server !== 'writable') return
-    this.#set({ ...this.#seen, refuses: await refusesConnections(picture, this.#parts.clock, signal) })
+    if (state?.server !== 'writable') return
+    this.#set({ ...this.#seen, isServerUnreachable: await refusesConnections(state, this.#parts.clock, signal) })
   }
 
-  #acceptPicture(picture: RoutingState): void {
-    this.#set({ picture, isAnswering: true, hasBeenAsked: true, refuses: false })
+  #acceptState(state: RoutingState): void {
+    this.#set({ state, isAnswering: true, hasBeenAsked: true, isServerUnreachable: false })
   }
 
   #set(seen: MemberSeen): void {

@@ -54,7 +54,7 @@ export class Members {
   updateListeners(): void {
     this.#partner?.updateListeners()
     // Nothing is forgotten while no member answers.
-    const answers = this.#own.flatMap(({ picture, isAnswering }) => (picture && isAnswering ? [picture] : []))
+    const answers = this.#own.flatMap(({ state, isAnswering }) => (state && isAnswering ? [state] : []))
     if (answers.length === 0) return
     const answering = new Set(answers.map(({ member }) => member))
     const reportedUrls = answers.flatMap(({ members }) => Object.entries(members))
@@ -101,7 +101,7 @@ export class Members {
   }
 
   #listenerOf(member: string): MemberListener | undefined {
-    const found = [...this.#listeners.values()].filter(({ listener }) => listener.seen.picture?.member === member)
+    const found = [...this.#listeners.values()].filter(({ listener }) => listener.seen.state?.member === member)
     if (found.length === 0 && this.#partner) return this.#partner.#listenerOf(member)
     // A member that has moved to TLS has a listener for its old URL too, so the listener that gets answers is preferred.
     return (found.find(({ listener }) => listener.seen.isAnswering) ?? found[0])?.listener

@@ -10,7 +10,8 @@ import {
   type RoutingState,
   type ServerSeen,
 } from '../../cluster/reports/routing.ts'
-import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 
 /** What a Patroni says about itself: `GET /patroni`, which is also its answer to requests that it does not know. */
 export interface PatroniStatus {
@@ -61,18 +62,20 @@ export interface PatroniCluster {
   readonly leader: string | null
 }
 
+const ClusterDocument = s.lazy(() =>
+  s.object({
+    members: s.goodItems(
+      s.snakeCase({ name: s.text, host: s.text, port: s.number, apiUrl: s.text, role: s.orNull(s.text) }),
+    ),
+  }),
+)
+
 export function parsePatroniCluster(body: string): PatroniCluster | null {
-  const document = parseJson(body)
-  const rows = isObject(document) ? document['members'] : null
-  if (!Array.isArray(rows)) return null
-  const members = (rows as readonly Json[]).filter(isObject).flatMap((row) => {
-    const { name, host, port, api_url: url, role } = row
-    const isComplete = typeof name === 'string' && typeof host === 'string' && typeof port === 'number'
-    return isComplete && typeof url === 'string' ? [{ name, url, role, address: { host, port } }] : []
-  })
+  const members = s.read(ClusterDocument, parseJson(body))?.members
+  if (!members) return null
   return {
-    addresses: Object.fromEntries(members.map(({ name, address }) => [name, address])),
-    members: Object.fromEntries(members.map(({ name, url }) => [name, url])),
+    addresses: Object.fromEntries(members.map(({ name, host, port }) => [name, { host, port }])),
+    members: Object.fromEntries(members.map(({ name, apiUrl }) => [name, apiUrl])),
     leader: members.find(({ role }) => role === 'leader')?.name ?? null,
   }
 }
@@ -96,7 +99,7 @@ export function routingDocumentOf(
   const { scope, member, systemIdentifier, server, timeline, reads } = status
   // Patroni has no counterpart of `seq`, the document's revision, or of `epoch`, which counts the steps of a major upgrade.
   const own = { seq: '', scope, member, systemIdentifier, epoch: 0, server, timeline, reads }
-  const picture = {
+  const state = {
     ...own,
     ...(isPrimaryWithoutLock(status, leader) ? NOT_FOR_WRITERS : {}),
     ...address,
@@ -104,5 +107,5 @@ export function routingDocumentOf(
     handover,
   }
   // The addresses end up in a pooler's configuration, so they pass the same validation as those from Matriarch.
-  return parseRoutingState(printRoutingState(picture))
+  return parseRoutingState(printRoutingState(state))
 }

@@ -23,7 +23,7 @@ const RESTART_MS = 5000
 /** The chance that the router cannot confirm a hold in time, because a client's transaction lasts longer than the primary waits. */
 const BUSY = 0.05
 
-const UNKNOWN: MemberSeen = { picture: null, isAnswering: false, hasBeenAsked: false, refuses: false }
+const UNKNOWN: MemberSeen = { state: null, isAnswering: false, hasBeenAsked: false, isServerUnreachable: false }
 
 /** The host of an application: a pooler with clients, and the router that directs them. */
 export class Application {
@@ -117,22 +117,22 @@ export class Application {
     const isReachable = host.isUp && network.isOpenBothWays(NAME, host.name)
     if (isReachable && host.agent?.process.isRunning && !this.#rng.chance(UNHEARD))
       return {
-        picture: pictureOf(host, host.agent.routers.handover),
+        state: stateOf(host, host.agent.routers.handover),
         isAnswering: true,
         hasBeenAsked: true,
-        refuses: false,
+        isServerUnreachable: false,
       }
     return {
       ...before,
       isAnswering: false,
       hasBeenAsked: true,
-      refuses: !isReachable || host.server.postmaster === null,
+      isServerUnreachable: !isReachable || host.server.postmaster === null,
     }
   }
 
   #perform(action: Exclude<Action, { kind: 'none' }>): void {
     const { scheduler, trace } = this.#world
-    trace.add(NAME, `${action.kind}${action.kind === 'point' ? ` to ${action.to.member}` : ''}`)
+    trace.add(NAME, `${action.kind}${action.kind === 'redirect' ? ` to ${action.to.member}` : ''}`)
     if (action.kind !== 'hold') {
       this.#leadsTo = this.#route.target?.member ?? null
       this.#letGo()
@@ -167,7 +167,7 @@ export class Application {
   }
 }
 
-function pictureOf(host: Host, handover: Handover | null): RoutingState {
+function stateOf(host: Host, handover: Handover | null): RoutingState {
   const { server } = host
   const { postmaster } = server
   const { isWritable } = server
