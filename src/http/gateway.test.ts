@@ -21,7 +21,7 @@ test('if a request is repeated because a keep-alive connection broke, its answer
   )
   const budget = { deadline: 5000, signal: new AbortController().signal } as unknown as Parameters<Gateway['call']>[1]
   const answer = await gateway.call({ method: 'PUT', path: '/v1/txn' }, budget, 'once')
-  assert.deepEqual([answer.kind, answer.doubtful], ['answer', true])
+  assert.deepEqual([answer.kind, answer.mayHaveApplied], ['answer', true])
 })
 
 test('if the caller cancels a call during a retry, the outcome still gives the error of the previous attempt', async () => {
@@ -44,6 +44,6 @@ test('if the caller cancels a call during a retry, the outcome still gives the e
   assert.deepEqual(await gateway.call({ method: 'GET', path: '/' }, budget, 'persist'), {
     kind: 'unreachable',
     reason: 'https://127.0.0.1:1: self-signed certificate',
-    doubtful: true,
+    mayHaveApplied: true,
   })
 })

@@ -14,7 +14,7 @@ export interface Request {
   readonly body?: string
 }
 
-/** The result of a call. `doubtful`: an attempt got no clear answer, so the request may have been carried out by it, or may still be. */
+/** The result of a call. `mayHaveApplied`: an attempt got no clear answer, so the request may have been carried out by it, or may still be. */
 export type Answer =
   | {
       readonly kind: 'answer'
@@ -23,9 +23,9 @@ export type Answer =
       readonly body: string
       /** A moment just before the answered attempt was sent. */
       readonly sentAt: Instant
-      readonly doubtful: boolean
+      readonly mayHaveApplied: boolean
     }
-  | { readonly kind: 'unreachable'; readonly reason: string; readonly doubtful: boolean }
+  | { readonly kind: 'unreachable'; readonly reason: string; readonly mayHaveApplied: boolean }
 
 /** How the DCS is reached: its servers, and the credentials and parameters that go with each request. */
 export interface Access {
@@ -119,7 +119,7 @@ export class Gateway {
     const { clock, random, timing, refresh } = this.#deps
     const pauses = new RetryBackoff(random)
     const before = this.endpoint
-    let doubtful = false
+    let mayHaveApplied = false
     let reason: string | null = null
     for (;;) {
       reason = (await refresh?.(budget)) ?? reason
@@ -139,9 +139,9 @@ export class Gateway {
         const attempt = await this.#try(request, limits)
         if (attempt.kind === 'answer') {
           if (this.endpoint !== before) this.#deps.movedOn?.()
-          return { ...attempt, doubtful: doubtful || attempt.doubtful }
+          return { ...attempt, mayHaveApplied: mayHaveApplied || attempt.mayHaveApplied }
         }
-        doubtful ||= attempt.doubtful
+        mayHaveApplied ||= attempt.mayHaveApplied
         // The caller's cancellation must not replace the reason of a real failure.
         if (reason === null || !isCancelled(clock, budget)) ({ reason } = attempt)
         retryAfterMs = Math.max(retryAfterMs, attempt.retryAfterMs)
@@ -153,7 +153,7 @@ export class Gateway {
       await clock.sleep(pauseMs, budget.signal)
     }
     if (!isCancelled(clock, budget)) this.#deps.onAllEndpointsFailed?.()
-    return { kind: 'unreachable', reason: reason ?? 'no time left', doubtful }
+    return { kind: 'unreachable', reason: reason ?? 'no time left', mayHaveApplied }
   }
 
   /** Makes one attempt at a long poll, which may wait at the server for the whole budget. */
@@ -190,21 +190,21 @@ export class Gateway {
     const endpoint = this.endpoint
     const sent = this.#asHttpRequest(request)
     // A keep-alive connection that breaks may still have delivered the request.
-    let doubtful = false
+    let mayHaveApplied = false
     for (;;) {
       const sentAt = clock.now()
       const response = await this.access.http.request(sent, { ...limits, maxBodyBytes: LONGEST_ANSWER })
       if (response.kind === 'failed') {
-        doubtful ||= response.sent
+        mayHaveApplied ||= response.sent
         if (response.stale && timeLeftMs(clock, limits) > 0) continue
-        return this.#logFailure(endpoint, response.reason, { doubtful, retryAfterMs: 0 })
+        return this.#logFailure(endpoint, response.reason, { mayHaveApplied, retryAfterMs: 0 })
       }
       const { status, headers, body } = response
       const outcome = meaning(response)
-      if (outcome === 'settled') return { kind: 'answer', status, headers, body, sentAt, doubtful }
+      if (outcome === 'settled') return { kind: 'answer', status, headers, body, sentAt, mayHaveApplied }
       const retryAfter = headers['retry-after'] ?? ''
       return this.#logFailure(endpoint, `status ${status} ${body.slice(0, 200)}`.trim(), {
-        doubtful: doubtful || outcome === 'unclear',
+        mayHaveApplied: mayHaveApplied || outcome === 'unclear',
         retryAfterMs: /^\d{1,6}$/.test(retryAfter) ? Number(retryAfter) * 1000 : 0,
       })
     }
@@ -221,7 +221,11 @@ export class Gateway {
   }
 
   /** A server that keeps failing is logged as a warning only now and then, and not for each attempt. */
-  #logFailure(endpoint: string, cause: string, more: Pick<FailedAttempt, 'doubtful' | 'retryAfterMs'>): FailedAttempt {
+  #logFailure(
+    endpoint: string,
+    cause: string,
+    more: Pick<FailedAttempt, 'mayHaveApplied' | 'retryAfterMs'>,
+  ): FailedAttempt {
     const { clock, log } = this.#deps
     const reason = `${endpoint}: ${cause}`
     const text = `Request to server ${endpoint} failed: ${cause}`

@@ -13,15 +13,14 @@ export interface Request {
   readonly metadata?: 'PartialObjectMetadata' | 'PartialObjectMetadataList'
 }
 
-/** `doubtful` means that an attempt got no clear answer, so it may have been carried out or may still be. */
 export type Answer =
   | {
       readonly kind: 'answer'
       readonly status: number
       readonly document: Json | undefined
-      readonly doubtful: boolean
+      readonly mayHaveApplied: boolean
     }
-  | { readonly kind: 'unreachable'; readonly reason: string; readonly doubtful: boolean }
+  | { readonly kind: 'unreachable'; readonly reason: string; readonly mayHaveApplied: boolean }
 
 /** Adds the content types and JSON of the Kubernetes API to the retry loop that all HTTP-based DCS adapters share. */
 export class Gateway {
@@ -34,8 +33,8 @@ export class Gateway {
   async call(request: Request, budget: Budget, effort: RetryPolicy): Promise<Answer> {
     const answer = await this.#http.call(toHttpRequest(request), budget, effort)
     if (answer.kind === 'unreachable') return answer
-    const { status, body, doubtful } = answer
-    return { kind: 'answer', status, document: parseJson(body), doubtful }
+    const { status, body, mayHaveApplied } = answer
+    return { kind: 'answer', status, document: parseJson(body), mayHaveApplied }
   }
 
   stream(request: Request, signal: AbortSignal): Promise<HttpStream | string> {

@@ -13,7 +13,7 @@ const answer = (status: number, body: unknown, index = '7') =>
     headers: { 'x-consul-index': index },
     body: typeof body === 'string' ? body : JSON.stringify(body),
     sentAt: 0 as Instant,
-    doubtful: false,
+    mayHaveApplied: false,
   }) as const
 
 test('the Consul error "invalid session" is recognized anywhere in an error text', () => {

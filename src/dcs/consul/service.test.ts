@@ -24,7 +24,7 @@ function setUp(t: TestContext) {
   const tell = (state: string, role: string): void => service.update(JSON.stringify({ ...URLS, state, role }))
   const answer = async (status: number): Promise<void> => {
     const resolve = open.shift() ?? assert.fail('no request is open')
-    resolve({ kind: 'answer', status, headers: {}, body: '', sentAt: clock.now(), doubtful: false })
+    resolve({ kind: 'answer', status, headers: {}, body: '', sentAt: clock.now(), mayHaveApplied: false })
     await turn()
   }
   return { log, asked, tell, answer }

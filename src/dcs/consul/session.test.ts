@@ -16,7 +16,7 @@ test("once Consul accepts an ACL token that it refused before, the new session i
   let asked = ''
   t.mock.method(gateway, 'call', async ({ body = '' }: Request): Promise<Answer> => {
     asked = body
-    return { kind: 'answer', status, headers: {}, body: '{"ID": "1"}', sentAt: clock.now(), doubtful: false }
+    return { kind: 'answer', status, headers: {}, body: '{"ID": "1"}', sentAt: clock.now(), mayHaveApplied: false }
   })
   const session = new OwnSession({ ...parts, gateway, name: 'a', node: 'orders-sessions', checks: [] })
   const budget = { deadline: later(clock.now(), 60_000), signal: new AbortController().signal }

@@ -24,7 +24,7 @@ function restartedConsul(consistency: 'default' | 'stale') {
       headers: { 'x-consul-index': String(index) },
       body: JSON.stringify(entries),
       sentAt: systemClock.now(),
-      doubtful: false,
+      mayHaveApplied: false,
     }
   }
   const source = new PrefixSource({

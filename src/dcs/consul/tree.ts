@@ -142,7 +142,7 @@ export class ConsulTree extends MirroredTree<Parts> implements Tree {
       })
       const body = transaction(prefix, write, checks, { session: id, deletesFirst })
       const answer = await gateway.call({ method: 'PUT', path: '/v1/txn', body }, budget, write.effort)
-      mayHaveApplied ||= answer.doubtful
+      mayHaveApplied ||= answer.mayHaveApplied
       if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
       const verdict = readVerdict(answer, checks.length)
       if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
@@ -238,7 +238,7 @@ export class ConsulTree extends MirroredTree<Parts> implements Tree {
 }
 
 /** Turns an unexpected answer to a write into an outcome. It is `unknown` after a server error or a lost answer, and otherwise a refusal. */
-function outcomeOfBadAnswer(answer: Answer, reason = '', mayHaveApplied = answer.doubtful): WriteOutcome {
+function outcomeOfBadAnswer(answer: Answer, reason = '', mayHaveApplied = answer.mayHaveApplied): WriteOutcome {
   if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
   const text = reason || answerText(answer)
   return { kind: mayHaveApplied || answer.status >= 500 ? 'unknown' : 'forbidden', reason: text }

@@ -11,7 +11,7 @@ const answer = (status: number, body: unknown, index = '7') =>
     headers: { 'x-etcd-index': index },
     body: typeof body === 'string' ? body : JSON.stringify(body),
     sentAt: 0 as Instant,
-    doubtful: false,
+    mayHaveApplied: false,
   }) as const
 
 test('3.3 the meaning of an answer follows from its error code, not from its HTTP status', () => {

@@ -21,7 +21,7 @@ const CLOCKS_DIFFER_BY_S = 1
 
 type Attempt =
   | Exclude<WriteOutcome, { readonly kind: 'not-applied' }>
-  | { readonly kind: 'conditions-failed'; readonly doubtful: boolean }
+  | { readonly kind: 'conditions-failed'; readonly mayHaveApplied: boolean }
 
 /**
  * The DCS adapter for version 2 of etcd's API (spec dcs.md 3.3). That API has neither transactions nor sessions. So a key that should end with its
@@ -76,11 +76,11 @@ export class Etcd2Tree extends MirroredTree<Parts> implements Tree {
     const hasTtl = newValue?.onSession === true && this.#isAgent
     const lifetime = hasTtl ? this.#lifetime({ refresh: false }) : null
     return asOwnWrite(this.parts.mirror, write, async () => {
-      let doubtful = false
+      let mayHaveApplied = false
       for (const conditions of write.onlyIf) {
         const attempt = await this.#attempt(write, conditions, lifetime, budget)
         if (attempt.kind === 'conditions-failed') {
-          doubtful ||= attempt.doubtful
+          mayHaveApplied ||= attempt.mayHaveApplied
           continue
         }
         if (key === KEYS.initialize) this.#isInitializing = hasTtl && attempt.kind === 'applied'
@@ -90,7 +90,7 @@ export class Etcd2Tree extends MirroredTree<Parts> implements Tree {
       // No set of conditions held. Any member that bootstraps writes the same empty `initialize`, so a key with that value may be another member's,
       // and must not be prolonged.
       const mayProlong = hasTtl && key !== KEYS.initialize
-      return this.#resolveFailedWrite(write, { mayProlong, doubtful }, budget)
+      return this.#resolveFailedWrite(write, { mayProlong, mayHaveApplied }, budget)
     })
   }
 
@@ -204,7 +204,7 @@ export class Etcd2Tree extends MirroredTree<Parts> implements Tree {
     const request = writeRequest(prefix + key, newValue?.text ?? null, conditions, lifetime)
     const answer = await gateway.call(request, budget, effort)
     if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
-    const { doubtful, sentAt } = answer
+    const { mayHaveApplied, sentAt } = answer
     const verdict = readVerdict(answer)
     switch (verdict.kind) {
       case 'node': {
@@ -216,12 +216,12 @@ export class Etcd2Tree extends MirroredTree<Parts> implements Tree {
       }
       case 'missing':
         if (newValue === null && conditions.length === 0) return { kind: 'applied', version: null, lease: null }
-        return { kind: 'conditions-failed', doubtful }
+        return { kind: 'conditions-failed', mayHaveApplied }
       case 'conditions-failed':
-        return { kind: 'conditions-failed', doubtful }
+        return { kind: 'conditions-failed', mayHaveApplied }
       case 'forbidden':
         // Where an earlier attempt may have got through, a refusal of the later one proves nothing.
-        return { kind: doubtful ? 'unknown' : 'forbidden', reason: verdict.reason }
+        return { kind: mayHaveApplied ? 'unknown' : 'forbidden', reason: verdict.reason }
       case 'index-cleared':
       case 'unreadable':
         return { kind: 'unknown', reason: unexpectedAnswer(verdict) }
@@ -231,7 +231,7 @@ export class Etcd2Tree extends MirroredTree<Parts> implements Tree {
   /** Reads the key after its conditions have failed. If it already has the new value, an attempt whose answer was lost may have written it. */
   async #resolveFailedWrite(
     { key, newValue }: Write,
-    { mayProlong, doubtful }: { readonly mayProlong: boolean; readonly doubtful: boolean },
+    { mayProlong, mayHaveApplied }: { readonly mayProlong: boolean; readonly mayHaveApplied: boolean },
     budget: Budget,
   ): Promise<WriteOutcome> {
     const { gateway, prefix } = this.parts
@@ -249,7 +249,7 @@ export class Etcd2Tree extends MirroredTree<Parts> implements Tree {
       if (kept.kind !== 'kept') return { kind: 'unknown', reason: 'the key is ours, but could not be prolonged' }
       return { kind: 'not-applied', present, lease: kept.lease }
     }
-    if (!doubtful) return { kind: 'not-applied', present, lease: null }
+    if (!mayHaveApplied) return { kind: 'not-applied', present, lease: null }
     this.invalidateCache(`${key} was written without an answer`)
     if (isAsWanted) return { kind: 'applied', version: present?.version ?? null, lease: null }
     return { kind: 'unknown', reason: 'an earlier attempt got no answer and may still be carried out' }

@@ -20,10 +20,7 @@ import type { LoginSession } from './login.ts'
 import { type DiscoveryOptions, type Topology } from './topology.ts'
 import type { Header } from './wire.ts'
 
-/**
- * The outcome of a call. `doubtful` means that some attempt got no clear answer. That attempt may have been carried out, or may still be, before or
- * after the attempt that is reported here.
- */
+/** With `mayHaveApplied`, an attempt without a clear answer may have been carried out before the one that is reported here, or may still be. */
 export type CallOutcome =
   | {
       readonly kind: 'answer'
@@ -31,11 +28,11 @@ export type CallOutcome =
       readonly header: Header
       /** A moment just before the answered request was sent. */
       readonly sentAt: Instant
-      readonly doubtful: boolean
+      readonly mayHaveApplied: boolean
     }
   /** The server has refused the request. */
-  | { readonly kind: 'error'; readonly error: ServerError; readonly doubtful: boolean }
-  | { readonly kind: 'unreachable'; readonly reason: string; readonly doubtful: boolean }
+  | { readonly kind: 'error'; readonly error: ServerError; readonly mayHaveApplied: boolean }
+  | { readonly kind: 'unreachable'; readonly reason: string; readonly mayHaveApplied: boolean }
 
 export function reasonOf(failure: { readonly error: ServerError } | { readonly reason: string }): string {
   return 'error' in failure ? failure.error.message : failure.reason
@@ -72,7 +69,7 @@ export class Gateway {
   async call(path: string, body: JsonObject, budget: Budget, effort: RetryPolicy): Promise<CallOutcome> {
     this.#refreshWhenDue()
     const { clock, random } = this.#deps
-    const call: CallState = { doubtful: false, wasSilent: false, reason: null, loginsTried: new Set() }
+    const call: CallState = { mayHaveApplied: false, wasSilent: false, reason: null, loginsTried: new Set() }
     const pauses = new RetryBackoff(random)
     for (;;) {
       const outcome = await this.#tryEachEndpoint(path, body, budget, call)
@@ -85,7 +82,7 @@ export class Gateway {
       await clock.sleep(pauseMs, budget.signal)
     }
     if (!isCancelled(clock, budget)) this.#deps.onAllEndpointsFailed()
-    return { kind: 'unreachable', reason: call.reason ?? 'no time left', doubtful: call.doubtful }
+    return { kind: 'unreachable', reason: call.reason ?? 'no time left', mayHaveApplied: call.mayHaveApplied }
   }
 
   /**
@@ -110,13 +107,13 @@ export class Gateway {
       if (timeLeftMs(clock, budget) <= 0) return null
       if (i > 0) log.info(`Retrying on ${endpoint}`)
       const attempt = await this.#tryEndpoint(endpoint, path, body, budget, timeShares, call)
-      const { doubtful } = call
+      const { mayHaveApplied } = call
       if (attempt.kind === 'answer') {
         if (endpoint !== topology.current) this.#moveTo(endpoint)
-        return { ...attempt, doubtful }
+        return { ...attempt, mayHaveApplied }
       }
       if (attempt.kind === 'lost') {
-        call.doubtful ||= attempt.sent
+        call.mayHaveApplied ||= attempt.sent
         call.wasSilent ||= attempt.sent
         const cancelled = isCancelled(clock, budget)
         // The caller's cancellation must not replace the reason of a real failure.
@@ -131,14 +128,14 @@ export class Gateway {
       switch (classifyEtcdError(attempt.error)) {
         case 'refused':
         case 'needs-login':
-          return { kind: 'error', error: attempt.error, doubtful }
+          return { kind: 'error', error: attempt.error, mayHaveApplied }
         case 'unclear':
         case 'elsewhere':
           // After an error such as "no leader" or "request timed out", the proposal may have been accepted all the same.
-          call.doubtful = true
+          call.mayHaveApplied = true
           break
         case 'later':
-          call.doubtful = true
+          call.mayHaveApplied = true
           return null
       }
     }
@@ -180,7 +177,7 @@ export class Gateway {
     const limits = { ...shortenBudget(clock, budget, timeShares.perTryMs), connectMs: timeShares.connectMs }
     let attempt = await connection.call(endpoint, path, body, limits)
     while (attempt.kind === 'lost' && attempt.stale) {
-      call.doubtful = true
+      call.mayHaveApplied = true
       attempt = await connection.call(endpoint, path, body, limits)
     }
     if (attempt.kind !== 'error' || !needsToken(attempt.error)) return attempt
@@ -222,7 +219,7 @@ export class Gateway {
 
 /** What the attempts of one call have in common. */
 interface CallState {
-  doubtful: boolean
+  mayHaveApplied: boolean
   /** A server took a request and gave no usable answer. */
   wasSilent: boolean
   reason: string | null

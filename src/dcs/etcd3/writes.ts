@@ -20,7 +20,9 @@ interface Deps {
   readonly lease: OwnLease | null
 }
 
-type Attempt = WriteOutcome | { readonly kind: 'lease-expired'; readonly reason: string; readonly doubtful: boolean }
+type Attempt =
+  | WriteOutcome
+  | { readonly kind: 'lease-expired'; readonly reason: string; readonly mayHaveApplied: boolean }
 
 /** Writes and deletes keys in etcd. Each change is applied to the mirror at once. */
 export class Writes {
@@ -83,7 +85,10 @@ export class Writes {
     const verdict = readTransactionResult(outcome)
     if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
     const { present } = verdict
-    if (outcome.doubtful && (newValue ? present?.value === newValue.text && present.lease === id : present === null)) {
+    if (
+      outcome.mayHaveApplied &&
+      (newValue ? present?.value === newValue.text && present.lease === id : present === null)
+    ) {
       return this.#applied(write, id, lease, present?.modRevision ?? verdict.revision)
     }
     return { kind: 'not-applied', present: present && asChange(prefix, present).newValue, lease }
@@ -111,9 +116,9 @@ export class Writes {
 function failed(outcome: Exclude<CallOutcome, { readonly kind: 'answer' }>): Attempt {
   if (outcome.kind === 'unreachable') return { kind: 'unknown', reason: outcome.reason }
   const reason = outcome.error.message
-  if (isLeaseNotFound(outcome.error)) return { kind: 'lease-expired', reason, doubtful: outcome.doubtful }
+  if (isLeaseNotFound(outcome.error)) return { kind: 'lease-expired', reason, mayHaveApplied: outcome.mayHaveApplied }
   // Where an earlier attempt may have got through, a refusal of the later one proves nothing.
-  return { kind: outcome.doubtful ? 'unknown' : 'forbidden', reason }
+  return { kind: outcome.mayHaveApplied ? 'unknown' : 'forbidden', reason }
 }
 
 /**
@@ -122,5 +127,5 @@ function failed(outcome: Exclude<CallOutcome, { readonly kind: 'answer' }>): Att
  */
 function toWriteOutcome(attempt: Attempt): WriteOutcome {
   if (attempt.kind !== 'lease-expired') return attempt
-  return { kind: attempt.doubtful ? 'unknown' : 'forbidden', reason: attempt.reason }
+  return { kind: attempt.mayHaveApplied ? 'unknown' : 'forbidden', reason: attempt.reason }
 }

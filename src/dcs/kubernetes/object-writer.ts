@@ -93,9 +93,9 @@ export class ObjectWriter {
       const reason = `${names.nameOf(objectId)} cannot be written: ${answer.status} ${messageOf(answer.document)}`
       // After 409 another client has changed or created the object, and after 404 it was deleted.
       if (answer.status !== 409 && answer.status !== 404) {
-        return { kind: answer.doubtful || answer.status < 400 ? 'unknown' : 'forbidden', reason }
+        return { kind: answer.mayHaveApplied || answer.status < 400 ? 'unknown' : 'forbidden', reason }
       }
-      if (answer.doubtful) unanswered = { changes, lease }
+      if (answer.mayHaveApplied) unanswered = { changes, lease }
       // The conflict shows that the mirror may have missed a change, so its keys are discarded too.
       this.#parts.mirror?.drop(reason)
       const read = await this.readAgain(objectId, budget)

@@ -214,7 +214,7 @@ export class KubernetesTree extends MirroredTree<Parts> implements Tree {
     const pod = answer.status === 200 ? readObject(answer.document) : null
     if (!pod) {
       const reason = `the pod cannot be written: ${answer.status} ${messageOf(answer.document)}`
-      return { kind: answer.status === 200 || answer.doubtful ? 'unknown' : 'forbidden', reason }
+      return { kind: answer.status === 200 || answer.mayHaveApplied ? 'unknown' : 'forbidden', reason }
     }
     known.recordPod(pod)
     for (const change of podChange(pod)) mirror?.applyOwnWrite(change)

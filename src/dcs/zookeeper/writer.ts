@@ -54,17 +54,17 @@ export class ZnodeWriter {
 
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const { session } = this.#deps
-    let doubtful = false
+    let mayHaveApplied = false
     let reason = 'others keep changing it'
     for (let round = 1; round <= ATTEMPTS_MAX; round += 1) {
       const connection = await session.connected(budget, write.effort)
       if (typeof connection === 'string') return { kind: 'unknown', reason: connection }
       const outcome: WriteOutcome | Retry =
         round === 1 && this.#isOwnKeyOverwrite(write)
-          ? await this.#send(write, [this.#overwriteStep(write)], { connection, doubtful, budget })
-          : await this.#attempt(write, connection, doubtful, budget)
+          ? await this.#send(write, [this.#overwriteStep(write)], { connection, mayHaveApplied, budget })
+          : await this.#attempt(write, connection, mayHaveApplied, budget)
       if (outcome.kind !== 'again') return outcome
-      doubtful ||= outcome.doubtful
+      mayHaveApplied ||= outcome.mayHaveApplied
       reason = outcome.reason ?? reason
       // With the effort `once`, a write is repeated only after a znode has changed under it, and not after a failure, which has a `reason`.
       if (budget.signal.aborted || (outcome.reason !== undefined && write.effort === 'once')) break
@@ -133,7 +133,7 @@ export class ZnodeWriter {
   async #attempt(
     write: Write,
     connection: Connection,
-    doubtful: boolean,
+    mayHaveApplied: boolean,
     budget: Budget,
   ): Promise<WriteOutcome | Retry> {
     const { session, acl } = this.#deps
@@ -146,21 +146,21 @@ export class ZnodeWriter {
     const nodes = await this.#read(connection, keys, budget)
     if (nodes instanceof ZnodeReadError) {
       if (nodes.code === null || SESSION_ERRORS.includes(nodes.code)) return again(nodes.message, false)
-      return { kind: doubtful ? 'unknown' : 'forbidden', reason: nodes.message }
+      return { kind: mayHaveApplied ? 'unknown' : 'forbidden', reason: nodes.message }
     }
     const node = nodes.found.get(key)
     const present = node ? storedValue(key, node) : null
     // The znode already has the wanted text and, if it is to be ephemeral, belongs to this session.
     const isOurs =
       newValue !== null && present?.text === newValue.text && (!newValue.onSession || node?.stat.owner === session.id)
-    if (doubtful && (newValue ? isOurs : present === null)) {
+    if (mayHaveApplied && (newValue ? isOurs : present === null)) {
       const lease = newValue?.onSession ? await this.#leaseOf(key, newValue.text, budget) : null
       return { kind: 'applied', version: present?.version ?? null, lease }
     }
     const known = asKeys(nodes)
     const conditions = onlyIf.find((alternative) => alternative.every((condition) => conditionHolds(condition, known)))
     if (!conditions) {
-      if (doubtful) return { kind: 'unknown', reason: 'an attempt without an answer may still be carried out' }
+      if (mayHaveApplied) return { kind: 'unknown', reason: 'an attempt without an answer may still be carried out' }
       const lease = isOurs && newValue.onSession ? await this.#leaseOf(key, newValue.text, budget) : null
       return { kind: 'not-applied', present, lease }
     }
@@ -172,7 +172,7 @@ export class ZnodeWriter {
     const path = (name: string): string => this.#path(name)
     const steps = stepsFor(write, conditions, nodes.found, { path, session: session.id, acl })
     if (steps.length === 0) return { kind: 'applied', version: null, lease: null }
-    return this.#send(write, steps, { node, connection, doubtful, budget })
+    return this.#send(write, steps, { node, connection, mayHaveApplied, budget })
   }
 
   /** Whether this is an unconditional write of this member's own key. No other member writes that key, so it need not be read first. */
@@ -192,7 +192,7 @@ export class ZnodeWriter {
   async #send(
     write: Write,
     steps: readonly Step[],
-    { node, connection, doubtful, budget }: Sending,
+    { node, connection, mayHaveApplied, budget }: Sending,
   ): Promise<WriteOutcome | Retry> {
     const { session } = this.#deps
     const { key, newValue } = write
@@ -202,10 +202,10 @@ export class ZnodeWriter {
     }
     const asked = await session.ask(connection, REQUEST.multi, body, readMulti, budget)
     if (asked.kind === 'lost') return again(asked.reason, asked.sent)
-    if (asked.kind === 'error') return this.#handleRefusal(asked.code, steps[0], connection, doubtful, budget)
+    if (asked.kind === 'error') return this.#handleRefusal(asked.code, steps[0], connection, mayHaveApplied, budget)
     const { value: outcome, zxid, sentAt } = asked
     if (outcome.kind === 'refused') {
-      return this.#handleRefusal(outcome.fault, steps[outcome.step], connection, doubtful, budget)
+      return this.#handleRefusal(outcome.fault, steps[outcome.step], connection, mayHaveApplied, budget)
     }
     // A key's version is the ID of the transaction (zxid) that last wrote it. If the steps end with a mere check, the key keeps its version.
     const isUnchanged = steps.at(-1)?.kind === 'check'
@@ -219,7 +219,7 @@ export class ZnodeWriter {
     fault: number,
     step: Step | undefined,
     connection: Connection,
-    doubtful: boolean,
+    mayHaveApplied: boolean,
     budget: Budget,
   ): Promise<WriteOutcome | Retry> {
     const reason = `ZooKeeper answered ${zkErrorText(fault)}`
@@ -227,13 +227,13 @@ export class ZnodeWriter {
       connection.close(reason)
       return again(reason, false)
     }
-    if (FORBIDDEN.includes(fault)) return { kind: doubtful ? 'unknown' : 'forbidden', reason }
+    if (FORBIDDEN.includes(fault)) return { kind: mayHaveApplied ? 'unknown' : 'forbidden', reason }
     if (fault === ZK_ERROR.noNode && step?.kind === 'create') {
       const refusal = await this.#createWithParents(connection, step.path.replace(/\/[^/]*$/, ''), budget)
-      if (refusal !== null) return { kind: doubtful ? 'unknown' : 'forbidden', reason: refusal }
+      if (refusal !== null) return { kind: mayHaveApplied ? 'unknown' : 'forbidden', reason: refusal }
     }
     // A znode has changed since it was read.
-    return { kind: 'again', doubtful: false }
+    return { kind: 'again', mayHaveApplied: false }
   }
 
   /** Creates a znode and its missing parents. @returns the reason if ZooKeeper forbids that, and otherwise `null` */
@@ -294,18 +294,18 @@ interface Sending {
   /** The znode as it was read before the write; `undefined` if it was not read. */
   readonly node?: Node | undefined
   readonly connection: Connection
-  readonly doubtful: boolean
+  readonly mayHaveApplied: boolean
   readonly budget: Budget
 }
 
 /** The write has to be built again. */
 interface Retry {
   readonly kind: 'again'
-  readonly doubtful: boolean
+  readonly mayHaveApplied: boolean
   /** `undefined`: the attempt was refused because a znode had changed. */
   readonly reason?: string
 }
 
-function again(reason: string, doubtful: boolean): Retry {
-  return { kind: 'again', reason, doubtful }
+function again(reason: string, mayHaveApplied: boolean): Retry {
+  return { kind: 'again', reason, mayHaveApplied }
 }
