@@ -139,7 +139,7 @@ class Site {
       scope: 'orders',
       plan: parseBackupPlan({ incremental: 'every hour', test_restore: 'every week' }),
       leads: true,
-      tests: false,
+      runsRestoreTests: false,
       source: { dataDir: '/data', port: '5432', socketDir: null, user: 'postgres', password: null },
       systemIdentifier: '7',
       major: '15',
@@ -246,7 +246,7 @@ test('a repository that cannot be used is reported and tried again later, and no
 test('a missing stanza is created, and a backup that fails its restore test stays reported as a problem even after a new backup has been made', async () => {
   const site = new Site()
   site.repository = { backups: [], database: null, problem: null }
-  const leader = site.member({ tests: true })
+  const leader = site.member({ runsRestoreTests: true })
   await site.cycle(leader)
   await site.finish()
   assert.deepEqual(site.begun, ['stanza', 'full'])
@@ -268,7 +268,7 @@ test('a missing stanza is created, and a backup that fails its restore test stay
 test('a restore test without disk space is reported, is not retried constantly, and delays no backup', async () => {
   const site = new Site()
   site.hasRoom = false
-  const leader = site.member({ tests: true })
+  const leader = site.member({ runsRestoreTests: true })
   await site.cycle(leader)
   await site.finish()
   for (let i = 0; i < 5; i++) await site.cycle(leader, 300_000)
@@ -286,7 +286,7 @@ test('a restore test without disk space is reported, is not retried constantly, 
 test('if only the repository host can make backups, the agent runs restore tests on them, and reports a backup that is overdue', async () => {
   const site = new Site()
   site.hasHost = true
-  const leader = site.member({ tests: true })
+  const leader = site.member({ runsRestoreTests: true })
   await site.cycle(leader)
   assert.match(leader.problems.list[0]?.text ?? '', /host of the repository has not made the one that was due at 2026-/)
   const made = (label: string): Backup => {
@@ -405,7 +405,7 @@ test('a backup that fails its restore test is replaced and the new one is tested
   ] as const) {
     const site = new Site()
     for (const label of bad) site.bad.add(label)
-    const leader = site.member({ tests: true, plan: WEEKLY })
+    const leader = site.member({ runsRestoreTests: true, plan: WEEKLY })
     for (let i = 0; i < 8; i++) {
       await site.cycle(leader, 300_000)
       await site.finish()
@@ -490,7 +490,7 @@ async function siteOfSource(): Promise<Site> {
 
 test('no member of a copied cluster makes, tests or reports a backup in the repository of its source', async () => {
   const site = await siteOfSource()
-  const [leader, replica] = [site.member({}, COPY), site.member({ leads: false, tests: true }, COPY)]
+  const [leader, replica] = [site.member({}, COPY), site.member({ leads: false, runsRestoreTests: true }, COPY)]
   await site.cycle(leader, 8 * 86_400_000)
   await site.cycle(replica)
   leader.keeper.begin('full')
@@ -548,7 +548,10 @@ test('a copied cluster that has had a major upgrade neither upgrades the stanza 
 test('with from_standby the replica makes the scheduled backups, and the leader makes the first backup and any that is overdue', async () => {
   const site = new Site()
   const plan = parseBackupPlan({ tool: 'wal-g', from_standby: true, full: 'daily 13:00' })
-  const [leader, replica] = [site.member({ plan }), site.member({ plan, leads: false, tests: true, archiving: null })]
+  const [leader, replica] = [
+    site.member({ plan }),
+    site.member({ plan, leads: false, runsRestoreTests: true, archiving: null }),
+  ]
   const makers = async (laterMs: number, members = [replica, leader]): Promise<readonly string[]> => {
     site.nowMs += laterMs
     for (const member of members) await site.cycle(member)
@@ -565,7 +568,7 @@ test('with from_standby the replica makes the scheduled backups, and the leader 
   assert.deepEqual(await makers(HOUR), ['replica'])
   assert.deepEqual(await makers(24 * HOUR, [leader]), [])
   assert.deepEqual(await makers(12 * HOUR), ['leader'])
-  leader.facts.tests = true
+  leader.facts.runsRestoreTests = true
   assert.deepEqual(await makers(12 * HOUR, [leader]), ['leader'], 'it has no replica')
 })
 
@@ -580,7 +583,7 @@ test('of two copied clusters that find a repository unused at the same time, at 
 
 test('only the leader archives missing history files, once for each new backup, and a failure to archive them causes no problem report', async () => {
   const site = new Site()
-  const [leader, replica] = [site.member(), site.member({ leads: false, tests: true })]
+  const [leader, replica] = [site.member(), site.member({ leads: false, runsRestoreTests: true })]
   for (const laterMs of [0, 600_000, 3_600_000]) {
     await site.cycle(leader, laterMs)
     await site.finish()

@@ -35,8 +35,8 @@ import { GAP_PATIENCE_MS, WindowWatch } from './window-watch.ts'
 /** What the agent knows at this moment. */
 export interface BackupFacts extends OpenerFacts {
   readonly scope: string
-  /** Whether this member is the one that runs the restore tests and makes the backups of `from_standby`. That is a replica if the cluster has one. */
-  readonly tests: boolean
+  /** Such a member also makes the backups of `from_standby`. It is a replica if the cluster has one. */
+  readonly runsRestoreTests: boolean
   /** It is `null` if this server does not archive. */
   readonly archiving: Archiving | null
   /** The oldest segment that the leader has not archived, as it has last published. */
@@ -166,8 +166,8 @@ export class BackupScheduler implements BackupApi {
    * @returns a key that describes the member's duty, or `null` if it has none
    */
   #adaptToRole(): string | null {
-    const { plan, leads, tests, timeline, archiving } = this.#parts.facts()
-    const hasDuty = plan !== null && (leads || tests)
+    const { plan, leads, runsRestoreTests, timeline, archiving } = this.#parts.facts()
+    const hasDuty = plan !== null && (leads || runsRestoreTests)
     if (!hasDuty && this.#hadDuty) this.#clearState()
     this.#hadDuty = hasDuty
     if (!leads && this.#windowWatch.window) this.#forgetWindow(null)
@@ -214,7 +214,7 @@ export class BackupScheduler implements BackupApi {
     if (!plan) return null
     // The cached list of backups expires, because others change the repository too: a user, or a replica that stores the result of a restore test.
     const isOld = this.#listedMs === null || clock.wallMs() - this.#listedMs > FRESH_MS
-    if (isOld && !this.#task && (leads || facts.tests))
+    if (isOld && !this.#task && (leads || facts.runsRestoreTests))
       await Promise.race([this.#parts.runTask('backups'), clock.sleep(REPORT_WAIT_MS, signal)])
     return backupReport({
       stanza: plan.stanza ?? scope,
@@ -368,14 +368,14 @@ export class BackupScheduler implements BackupApi {
     if (!isLeftToStandby(plan, repository, nowMs)) return facts.leads ? due.type : null
     // A replica that has replayed nothing since the newest backup would back up the same state again and again, and each backup would look fresh.
     const isStuck = facts.replayedLsn !== null && facts.replayedLsn <= (repository.backups.at(-1)?.stopLsn ?? 0)
-    return facts.tests && !isStuck ? due.type : null
+    return facts.runsRestoreTests && !isStuck ? due.type : null
   }
 
   #backupToTest({ facts, plan, requested }: Run, repository: Repository): Backup | null {
     if (requested === 'test') return repository.backups.at(-1) ?? null
     const { clock } = this.#parts
     const isTooEarly = this.#testTrouble !== null && clock.now() < this.#testTrouble.retryAt
-    return facts.tests && !isTooEarly ? dueTest(plan, repository, clock.wallMs()) : null
+    return facts.runsRestoreTests && !isTooEarly ? dueTest(plan, repository, clock.wallMs()) : null
   }
 
   /** Makes the backup and reports its result, which ends the run, unless the tool answers that backups are made `elsewhere`. */

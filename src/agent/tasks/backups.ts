@@ -46,7 +46,7 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
             ? null
             : memory.settings.backup,
         leads: leadsAsRunningPrimary(ha),
-        tests: testsRestores(ha),
+        runsRestoreTests: testsRestores(ha),
         source: backupSource(config(), server),
         systemIdentifier: memory.bootstrap.systemIdentifier,
         // After an in-place upgrade or its rollback, this is the identifier that the database had under the other major version.
