@@ -554,7 +554,7 @@ export class Agent {
       },
       routers: { run: () => ({ problem: this.#routing.watchRouters() }) },
       lookupRepair: lookupRepair(ha, sql, this.#parts.peers.ask),
-      lostMembers: { run: () => this.#lostMembers.note(ha.memory.store.view, clock.now()) },
+      lostMembers: { run: () => this.#lostMembers.recordView(ha.memory.store.view, clock.now()) },
       formerPrimaries: { run: () => this.#formerPrimaries.recordView(ha.memory.store.view, clock.now()) },
       walHistory: { run: () => this.#recordWalHistory() },
       otherSite: this.#otherSite.job,

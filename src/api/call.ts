@@ -6,7 +6,7 @@ import type { AgentControl, MemberStatus, ReadingControl } from '../ports/contro
 import type { Log } from '../ports/log.ts'
 import { shownReport } from './access/shown.ts'
 import type { CommitWatch } from './dashboard/commit-watch.ts'
-import type { Observer } from './monitoring/observer.ts'
+import type { Observations } from './monitoring/observations.ts'
 import type { StatusText } from './monitoring/status-text.ts'
 import type { ApiRequest } from './request.ts'
 import type { ApiResponse } from './response.ts'
@@ -30,7 +30,7 @@ export interface Call<Control extends ReadingControl = AgentControl> {
   readonly clock: Clock
   readonly log: Log
   /** Runs the status query on PostgreSQL, which concurrent requests share. */
-  readonly observer: Observer
+  readonly observations: Observations
   /** Caches the serialized status document between two changes of this member. */
   readonly statusText: StatusText
   readonly dashboard: DashboardQueries

@@ -10,7 +10,7 @@ export type ApiResponse = {
   readonly shape: 'bare' | 'text' | 'json' | 'metrics' | 'error page' | 'yaml' | 'dashboard' | 'lines'
   readonly body: string | Buffer
   /** With the shape `lines`, this follows the body piece by piece. It is read only as fast as the client reads. */
-  readonly more?: AsyncIterable<string>
+  readonly stream?: AsyncIterable<string>
   /** Further headers for this one answer. */
   readonly headers?: readonly (readonly [name: string, value: string])[]
   /** The reason phrase, if it is not the usual one for the status. */

@@ -51,7 +51,7 @@ async function observer(
         : { kind: 'silent', reason: 'ECONNREFUSED' }
     },
     host: { disks: () => [], problems: () => [], examine: async () => {}, activity: unused, checkup: unused },
-    lostMembers: { note: () => {}, list: () => [] },
+    lostMembers: { recordView: () => {}, list: () => [] },
     async roundTrips() {
       end.abort()
       return { n1: 2 }

@@ -4,7 +4,7 @@ import { activity } from '../api/endpoints/activity-endpoint.ts'
 import { checkup } from '../api/endpoints/checks.ts'
 import { journal } from '../api/endpoints/journal-page.ts'
 import { gauge, METRICS, metricsText } from '../api/monitoring/metrics.ts'
-import { takeMemberSnapshot } from '../api/monitoring/picture.ts'
+import { takeMemberSnapshot } from '../api/monitoring/snapshot.ts'
 import { bare, json, text } from '../api/response.ts'
 import type { ObserverRoutes, Route } from '../api/routes.ts'
 import { pendingRequest } from '../cluster/keys/failover-request.ts'
@@ -128,7 +128,7 @@ function parseMeasurements(reply: MemberReply, name: string, scope: string): Obs
  * metrics, such as those of disks, slots and synchronous standbys, are served beside the observer's own.
  */
 async function metrics({ recorder, ports }: Watch, call: ReadingCall): Promise<ReturnType<typeof text>> {
-  const queryResult = await call.observer.recent(call.status, SERVER_SAMPLE_LIMIT_MS)
+  const queryResult = await call.observations.recent(call.status, SERVER_SAMPLE_LIMIT_MS)
   const { silences, heartbeatMs, dcsGapMs } = recorder.measured(ports.clock.now())
   const longestMs = silences[0]?.ms ?? null
   const safeMs = longestMs === null ? null : smallestSafeTimeoutMs(longestMs)

@@ -131,7 +131,7 @@ export class Watch {
       }),
     }
     this.viewAt = at
-    lostMembers.note(this.view, at)
+    lostMembers.recordView(this.view, at)
     const before = this.recorder.leader
     this.recorder.recordView(this.view, this.settings, at, clock.wallMs())
     if (this.recorder.leader !== before) log.info(`The leader is ${this.recorder.leader}`)

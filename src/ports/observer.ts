@@ -42,7 +42,7 @@ export interface ObserverPorts {
   roundTrips(members: readonly Member[], signal: AbortSignal): Promise<Readonly<Record<string, number>>>
   /** Remembers the members whose member key has expired. */
   readonly lostMembers: {
-    note(view: ClusterView, now: Instant): void
+    recordView(view: ClusterView, now: Instant): void
     list(now: Instant, settings: ClusterSettings): readonly LostMember[]
   }
   /** Reads the member's configuration file and combines it with this dynamic configuration, as an agent would. */

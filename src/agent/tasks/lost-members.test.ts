@@ -17,7 +17,7 @@ function lostAfter(
       const text = JSON.stringify({ state: 'running', replication_state: 'streaming', xlog_location: 1000 + lsn })
       return [`members/${name}`, { text, version: version('1'), session: null }] as const
     })
-    lost.note(viewFromKeys(new Map(keys)), (second * 1000) as Instant)
+    lost.recordView(viewFromKeys(new Map(keys)), (second * 1000) as Instant)
   }
   const found = lost.list((seconds * 1000) as Instant, { ttlMs: 20_000, loopWaitMs: 2000, removedMembers })
   return found.map(({ name, goneForMs }) => `${name} ${goneForMs / 1000}`).join()
@@ -75,8 +75,8 @@ test('a member that has stopped cleanly is not reported as lost when its key dis
   const key = (data: object) => ({ text: JSON.stringify(data), version: version('1'), session: null })
   const keys = { 'members/a': key({ state: 'stopped' }), 'members/b': key({ state: 'stopped', problems }) }
   const lost = new LostMembers()
-  lost.note(viewFromKeys(new Map(Object.entries(keys))), 0 as Instant)
-  lost.note(viewFromKeys(new Map()), 30_000 as Instant)
+  lost.recordView(viewFromKeys(new Map(Object.entries(keys))), 0 as Instant)
+  lost.recordView(viewFromKeys(new Map()), 30_000 as Instant)
   const found = lost.list(3_600_000 as Instant, { ttlMs: 20_000, loopWaitMs: 2000, removedMembers: [] })
   assert.deepEqual(
     found.map(({ name, lastProblems }) => [name, lastProblems]),
@@ -87,8 +87,8 @@ test('a member that has stopped cleanly is not reported as lost when its key dis
 test('a member that was removed from the Raft group is no longer reported as lost', () => {
   const lost = new LostMembers()
   const key = { text: JSON.stringify({ state: 'running', raft_addr: 'b:2380' }), version: version('1'), session: null }
-  lost.note(viewFromKeys(new Map([['members/b', key]])), 0 as Instant)
-  lost.note(viewFromKeys(new Map()), 1000 as Instant)
+  lost.recordView(viewFromKeys(new Map([['members/b', key]])), 0 as Instant)
+  lost.recordView(viewFromKeys(new Map()), 1000 as Instant)
   const lostWith = (...addresses: string[]): readonly string[] => {
     const members = addresses.map((address) => ({ address, isVoter: true, isConnected: false }))
     const found = lost.list(

@@ -26,7 +26,7 @@ export class LostMembers {
   #view: ClusterView | null = null
   readonly #activity = new Map<string, MemberActivity>()
 
-  note(view: ClusterView | null, now: Instant): void {
+  recordView(view: ClusterView | null, now: Instant): void {
     if (!view || view === this.#view) return
     this.#view = view
     for (const [name, activity] of this.#activity) {

@@ -224,8 +224,8 @@ describe('GET /dashboard/state?live=1', () => {
     })
     const [clock, dashboard] = [new ManualClock(), new Dashboard()]
     const open = async () => {
-      const { status, more } = await ask('GET /dashboard/state?live=1', undefined, { agent, clock, dashboard })
-      return { status, states: more?.[Symbol.asyncIterator]() }
+      const { status, stream } = await ask('GET /dashboard/state?live=1', undefined, { agent, clock, dashboard })
+      return { status, states: stream?.[Symbol.asyncIterator]() }
     }
     const viewers = await Promise.all(Array.from({ length: 16 }, open))
     const lines = async () => Promise.all(viewers.map(async ({ states }) => (await states?.next())?.value as string))

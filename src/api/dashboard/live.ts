@@ -28,7 +28,7 @@ export class Viewers {
         // Otherwise a proxy may buffer the whole stream.
         ['X-Accel-Buffering', 'no'],
       ],
-      more: this.#states(call),
+      stream: this.#states(call),
     }
   }
 

@@ -9,7 +9,7 @@ import { windowDocument } from '../../cluster/wal/recovery-window.ts'
 import { otherSiteDocument } from '../../diagnostics/status/sites/other-site-report.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { type ReadingCall, withDetachedBudget } from '../call.ts'
-import { type ServerQueryResult, statusDocument, takeMemberSnapshot, walHeldFor } from '../monitoring/picture.ts'
+import { type ServerQueryResult, statusDocument, takeMemberSnapshot, walHeldFor } from '../monitoring/snapshot.ts'
 import type { StuckCommits } from './commit-watch.ts'
 
 /** A member waits at most this long for its PostgreSQL, because the caller also wants the other members' answers. */
@@ -24,18 +24,18 @@ const RECHECK_AFTER_MS = 600
  * `status` collects this from all members.
  */
 export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
-  const { observer, clock, control, dashboard, status } = call
+  const { observations, clock, control, dashboard, status } = call
   // `insight` has the agent's own facts. These three lookups are started now and awaited below, so that they overlap the query.
   const ports = control.insight.unreachedPorts?.()
   const log = control.insight.serverLog?.()
   const size = status.holdsLock && status.state === 'running' ? control.insight.dataSize?.() : null
-  let query = await observer.recent(status, QUERY_LIMIT_MS)
+  let query = await observations.recent(status, QUERY_LIMIT_MS)
   let stuck = checkForStuckCommits(call, query)
   // A commit is waiting, and only a second query can tell whether it is stuck.
   if (dashboard.commits.isUnsure) {
     // Later requests can share this answer, so the pause goes on when this client has gone. `withDistance` adds the round trips to distant members.
     await clock.sleep(withDistance(RECHECK_AFTER_MS, 'message', control.insight), new AbortController().signal)
-    query = await observer.fresh(control.status())
+    query = await observations.fresh(control.status())
     stuck = checkForStuckCommits(call, query)
   }
   const observation = query.kind === 'observed' ? query.observation : null

@@ -6,13 +6,13 @@ import type { ReadingCall, ReadingHandler } from '../call.ts'
 import { forCaller, freshView, settingsOf } from '../call.ts'
 import { healthCode, isDecidedByLock } from '../monitoring/health.ts'
 import { failsafeTopology, metricsText } from '../monitoring/metrics.ts'
-import { isWorthAsking, type ServerQueryResult, takeMemberSnapshot } from '../monitoring/picture.ts'
 import { isLive, readiness } from '../monitoring/probes.ts'
+import { isWorthAsking, type ServerQueryResult, takeMemberSnapshot } from '../monitoring/snapshot.ts'
 import type { ApiRequest } from '../request.ts'
 import { type ApiResponse, bare, errorPage, json, jsonText, storeUnavailable, text } from '../response.ts'
 
 /**
- * The health checks and the other REST endpoints that only read. A `ServerQueryResult` is the result of the status query on PostgreSQL, which the `observer`
+ * The health checks and the other REST endpoints that only read. A `ServerQueryResult` is the result of the status query on PostgreSQL, which `observations`
  * shares between requests. `takeMemberSnapshot` combines that result with the agent's own state, and most answers are computed from the combination.
  */
 
@@ -26,12 +26,12 @@ const DETAILS_WAIT_MS = 200
 
 /** Serves health checks, and every path that has no handler of its own (spec rest-api.md 6). */
 export const healthCheck: ReadingHandler = (request, call) => {
-  const { status, observer } = call
+  const { status, observations } = call
   const isByLock = isDecidedByLock(request, status)
   // Only a GET gets a body, so any other check that the lock decides is answered without querying PostgreSQL. A failed query stands in for the
   // result.
   if (isByLock && request.method !== 'GET') return healthAnswer(request, call, status, { kind: 'failed' })
-  const sample = observer.recent(status, isByLock ? DETAILS_WAIT_MS : QUERY_WAIT_MS)
+  const sample = observations.recent(status, isByLock ? DETAILS_WAIT_MS : QUERY_WAIT_MS)
   if (!(sample instanceof Promise)) return healthAnswer(request, call, status, sample)
   // The agent's status is read again, because the lease may have ended during the wait.
   return sample.then((seen) => healthAnswer(request, call, call.control.status(), seen))
@@ -66,7 +66,7 @@ function withSample(
 export const status: ReadingHandler = async (_request, call) => {
   // The caller is judged first, so that no wait for DNS lies between the query and the answer.
   const mayWrite = await call.caller.mayWrite()
-  const sample = await call.observer.fresh(call.control.status())
+  const sample = await call.observations.fresh(call.control.status())
   return jsonText(200, call.statusText.of(call.control.status(), sample)[mayWrite ? 'whole' : 'shown'])
 }
 
@@ -83,7 +83,7 @@ export const history: ReadingHandler = async (_request, call) => {
 }
 
 export const metrics: ReadingHandler = async (_request, call) => {
-  const sample = await call.observer.recent(call.status, QUERY_WAIT_MS)
+  const sample = await call.observations.recent(call.status, QUERY_WAIT_MS)
   const { insight } = call.control
   return {
     status: 200,
@@ -105,9 +105,9 @@ export const metrics: ReadingHandler = async (_request, call) => {
 export const liveness: ReadingHandler = (_request, { status, clock }) => bare(isLive(status, clock.now()) ? 200 : 503)
 
 /** `GET /readiness`. PostgreSQL is queried only on a member without the lock whose server runs or is starting. */
-export const ready: ReadingHandler = (request, { status, observer, log }) => {
+export const ready: ReadingHandler = (request, { status, observations, log }) => {
   const needsQuery = !status.holdsLock && isWorthAsking(status.state)
-  const sample = needsQuery ? observer.recent(status, QUERY_WAIT_MS) : ({ kind: 'not-asked' } as const)
+  const sample = needsQuery ? observations.recent(status, QUERY_WAIT_MS) : ({ kind: 'not-asked' } as const)
   return withSample(sample, (seen) => {
     const verdict = readiness(takeMemberSnapshot(status, seen), request.query)
     if (!verdict.ready) log.debug(`/readiness answers 503: ${verdict.because}`)

@@ -15,8 +15,8 @@ import {
   viewOf,
 } from '../testing/fake-agent.ts'
 import { healthCode, isDecidedByLock } from './health.ts'
-import { FAILED, NOT_ASKED, type ServerQueryResult, takeMemberSnapshot } from './picture.ts'
 import { isLive, readiness } from './probes.ts'
+import { FAILED, NOT_ASKED, type ServerQueryResult, takeMemberSnapshot } from './snapshot.ts'
 
 const seen = (observation: Observation): ServerQueryResult => ({ kind: 'observed', observation })
 const withSync = (mode: JsonObject) => ({

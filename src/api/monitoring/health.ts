@@ -5,7 +5,7 @@ import { parseInteger, textForm } from '../../cluster/text/values.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import type { Target } from '../request.ts'
-import type { MemberSnapshot } from './picture.ts'
+import type { MemberSnapshot } from './snapshot.ts'
 
 /*
  * Decides the health checks that load balancers call, such as `/primary` and `/replica`. Most paths are matched by the words that they
@@ -42,8 +42,7 @@ function isHealthy({ path: asked, query }: Target, snapshot: MemberSnapshot): bo
   const ok = conditions(snapshot, query)
   const withTags = (condition: boolean): boolean => condition && tagsMatch(snapshot.status.configuredTags, query)
   const leads = ok.primary || ok.standbyLeader
-  // `standby` is the role that the `sync` key gives this standby, or `null` for an asynchronous one.
-  const { standby } = snapshot
+  const { syncRole } = snapshot
 
   if (has('standby_leader', 'standby-leader')) return ok.standbyLeader
   if (has('leader')) return ok.leader
@@ -54,18 +53,18 @@ function isHealthy({ path: asked, query }: Target, snapshot: MemberSnapshot): bo
   switch (path) {
     case '/sync':
     case '/synchronous':
-      return withTags(standby === 'sync_standby' && ok.replica)
+      return withTags(syncRole === 'sync_standby' && ok.replica)
     case '/quorum':
-      return withTags(standby === 'quorum_standby' && ok.replica)
+      return withTags(syncRole === 'quorum_standby' && ok.replica)
     case '/async':
     case '/asynchronous':
       // Without a view of the DCS, a standby cannot know that it is not a synchronous one.
-      return withTags(snapshot.status.view !== null && standby === null && ok.replica)
+      return withTags(snapshot.status.view !== null && syncRole === null && ok.replica)
     case '/read-only-quorum':
-      return withTags(leads || (standby === 'quorum_standby' && ok.replica))
+      return withTags(leads || (syncRole === 'quorum_standby' && ok.replica))
     case '/read-only-sync':
     case '/read-only-synchronous':
-      return withTags(leads || (standby === 'sync_standby' && ok.replica))
+      return withTags(leads || (syncRole === 'sync_standby' && ok.replica))
     default:
       return false
   }

@@ -17,7 +17,7 @@ import {
   viewOf,
 } from '../testing/fake-agent.ts'
 import { METRICS, type MetricsContext, metricsText } from './metrics.ts'
-import { FAILED, NOT_ASKED, type ServerQueryResult, takeMemberSnapshot } from './picture.ts'
+import { FAILED, NOT_ASKED, type ServerQueryResult, takeMemberSnapshot } from './snapshot.ts'
 
 const OTHER_SITE: OtherSiteReport = {
   name: 'west',

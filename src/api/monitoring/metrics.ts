@@ -14,7 +14,7 @@ import type { WindowInterval } from '../../cluster/wal/recovery-window.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import type { DiskSpace } from '../../ports/insight.ts'
 import { type OtherSiteReport, SITE_FAULTS } from '../../ports/other-site.ts'
-import { isRestartPending, type MemberSnapshot, receivedLocation, walHeldFor } from './picture.ts'
+import { isRestartPending, type MemberSnapshot, receivedLocation, walHeldFor } from './snapshot.ts'
 
 /** The input of the metrics. The agent has all of it already, so a scrape causes no additional query on the server. */
 interface Facts extends MemberSnapshot, MetricsContext {}
@@ -119,12 +119,12 @@ export const METRICS: readonly Metric[] = [
   gauge(
     'patroni_sync_standby',
     '1 while the sync key names this replica as a synchronous standby.',
-    (facts) => facts.standby === 'sync_standby',
+    (facts) => facts.syncRole === 'sync_standby',
   ),
   gauge(
     'patroni_quorum_standby',
     '1 while the sync key names this replica as a standby in quorum mode.',
-    (facts) => facts.standby === 'quorum_standby',
+    (facts) => facts.syncRole === 'quorum_standby',
   ),
   counter(
     'patroni_xlog_received_location',

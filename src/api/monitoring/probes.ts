@@ -6,7 +6,7 @@ import type { Instant } from '../../cluster/time.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import type { Target } from '../request.ts'
-import { type MemberSnapshot, receivedLocation } from './picture.ts'
+import { type MemberSnapshot, receivedLocation } from './snapshot.ts'
 
 /** Tells whether the HA loop runs on time. Kubelets ask this, and so does a member that starts under the same name (spec rest-api.md 6.4). */
 export function isLive(status: MemberStatus, now: Instant): boolean {

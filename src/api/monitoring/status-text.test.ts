@@ -6,7 +6,7 @@ import type { MemberStatus } from '../../ports/control.ts'
 import { shownReport } from '../access/shown.ts'
 import { spacedJson } from '../spaced-json.ts'
 import { HEALTHY_KEYS, primarySeen, replicaSeen, settingsFrom, statusOf, viewOf } from '../testing/fake-agent.ts'
-import { FAILED, NOT_ASKED, type ServerQueryResult, statusDocument, takeMemberSnapshot } from './picture.ts'
+import { FAILED, NOT_ASKED, type ServerQueryResult, statusDocument, takeMemberSnapshot } from './snapshot.ts'
 import { StatusText } from './status-text.ts'
 
 const SEEN: ServerQueryResult = { kind: 'observed', observation: primarySeen() }

@@ -1,7 +1,7 @@
 import type { MemberStatus } from '../../ports/control.ts'
 import { shownReport } from '../access/shown.ts'
 import { spacedJson } from '../spaced-json.ts'
-import { type ServerQueryResult, statusDocument, takeMemberSnapshot } from './picture.ts'
+import { type ServerQueryResult, statusDocument, takeMemberSnapshot } from './snapshot.ts'
 
 /**
  * Says for each field whether the status document (the body of `GET /patroni` and of the health checks) shows it. A change of any other field must

@@ -172,8 +172,8 @@ function send(request: IncomingMessage, response: ServerResponse, answer: ApiRes
   const headers = headerList(shown, service.headers, dateHeader(service.clock.wallMs()))
   if (answer.reason) response.writeHead(answer.status, answer.reason, headers)
   else response.writeHead(answer.status, headers)
-  if (shown.more) {
-    void streamAnswer(shown.more, response, service.clock)
+  if (shown.stream) {
+    void streamAnswer(shown.stream, response, service.clock)
     return
   }
   response.end(shown.body)

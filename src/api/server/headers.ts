@@ -56,7 +56,7 @@ export function headerList(response: ApiResponse, settings: HeaderSettings, date
     list.push('Content-Type', 'text/plain', 'X-Content-Type-Options', 'nosniff')
   else list.push('Content-Type', CONTENT_TYPES[response.shape])
   if (!isErrorPage) list.push(...settings.extra)
-  if (!response.more) list.push('Content-Length', String(Buffer.byteLength(response.body)))
+  if (!response.stream) list.push('Content-Length', String(Buffer.byteLength(response.body)))
   return list
 }
 

@@ -4,7 +4,7 @@ import type { Log } from '../../ports/log.ts'
 import { needsCredentials } from '../access/guard.ts'
 import type { Call, Caller } from '../call.ts'
 import type { Dashboard } from '../dashboard/survey.ts'
-import type { Observer } from '../monitoring/observer.ts'
+import type { Observations } from '../monitoring/observations.ts'
 import type { StatusText } from '../monitoring/status-text.ts'
 import type { Service } from './service.ts'
 
@@ -50,8 +50,8 @@ export class LiveCall<Control extends ReadingControl> implements Call<Control> {
     return this.#service.log
   }
 
-  get observer(): Observer {
-    return this.#service.observer
+  get observations(): Observations {
+    return this.#service.observations
   }
 
   get statusText(): StatusText {

@@ -8,7 +8,7 @@ import type { AgentControl, ReadingControl } from '../../ports/control.ts'
 import type { Log } from '../../ports/log.ts'
 import { Allowlist, type Names } from '../access/allowlist.ts'
 import { Dashboard } from '../dashboard/survey.ts'
-import { Observer } from '../monitoring/observer.ts'
+import { Observations } from '../monitoring/observations.ts'
 import { StatusText } from '../monitoring/status-text.ts'
 import type { ObserverRoutes } from '../routes.ts'
 import { Connections } from './connections.ts'
@@ -66,11 +66,11 @@ export class RestServer {
       isStatusOnly: false,
       requestAborts: new Set(),
     }
-    // An agent that waits to start gets only the `common` state. The others also report on a server, whose status query the `Observer` shares.
+    // An agent that waits to start gets only the `common` state. The others also report on a server, whose status query `Observations` shares.
     const serviceOf = <Control extends ReadingControl>(given: Control): Service<Control> => ({
       ...common,
       control: given,
-      observer: new Observer(given, clock),
+      observations: new Observations(given, clock),
       statusText: new StatusText(),
       dashboard: new Dashboard(),
     })

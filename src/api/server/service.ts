@@ -5,7 +5,7 @@ import type { AgentControl, ReadingControl } from '../../ports/control.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Allowlist } from '../access/allowlist.ts'
 import type { Dashboard } from '../dashboard/survey.ts'
-import type { Observer } from '../monitoring/observer.ts'
+import type { Observations } from '../monitoring/observations.ts'
 import type { StatusText } from '../monitoring/status-text.ts'
 import type { Connections } from './connections.ts'
 import type { HeaderSettings } from './headers.ts'
@@ -39,7 +39,7 @@ export interface RestServerState {
 /** Adds what the handlers need of the agent. */
 export interface Service<Control extends ReadingControl = AgentControl> extends RestServerState {
   readonly control: Control
-  readonly observer: Observer
+  readonly observations: Observations
   readonly statusText: StatusText
   readonly dashboard: Dashboard
 }

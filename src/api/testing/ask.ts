@@ -2,7 +2,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import type { Call } from '../call.ts'
 import { Dashboard } from '../dashboard/survey.ts'
-import { Observer } from '../monitoring/observer.ts'
+import { Observations } from '../monitoring/observations.ts'
 import { StatusText } from '../monitoring/status-text.ts'
 import { NO_BODY, parseTarget } from '../request.ts'
 import { type ApiResponse, unsupportedMethod } from '../response.ts'
@@ -45,7 +45,7 @@ export async function ask(line: string, body?: JsonObject | string, asking: Aski
     caller: { ...TRUSTED, ...asking.caller },
     clock,
     log: asking.log ?? keptLog(),
-    observer: new Observer(agent, clock),
+    observations: new Observations(agent, clock),
     statusText: new StatusText(),
     status: agent.status(),
     signal: asking.signal ?? new AbortController().signal,

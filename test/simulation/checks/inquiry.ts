@@ -141,7 +141,7 @@ export class Inquiry {
     for (const agent of this.agents) {
       const memory = this.#memories.get(agent) ?? new LostMembers()
       this.#memories.set(agent, memory)
-      memory.note(agent.ha.memory.store.view, agent.ha.clock.now())
+      memory.recordView(agent.ha.memory.store.view, agent.ha.clock.now())
     }
     return truth
   }

@@ -3,7 +3,7 @@ import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { aborted, type Clock, inTime, withBudget } from '../../ports/clock.ts'
 import type { AgentControl, MemberStatus } from '../../ports/control.ts'
 import type { ObservationOutcome } from '../../ports/postgres-sql.ts'
-import { FAILED, isWorthAsking, NOT_ASKED, type ServerQueryResult } from './picture.ts'
+import { FAILED, isWorthAsking, NOT_ASKED, type ServerQueryResult } from './snapshot.ts'
 
 /** One observation of the server serves all health checks for this long (spec rest-api.md 21.19). */
 const SHARED_FOR_MS = 1_000
@@ -33,7 +33,7 @@ interface CachedObservation {
  * the status query), which is renewed in the background while clients ask. No client waits long for a server that
  * hangs.
  */
-export class Observer {
+export class Observations {
   readonly #control: Pick<AgentControl, 'observe'>
   readonly #clock: Clock
   #last: CachedObservation | null = null

@@ -14,7 +14,7 @@ import {
   statusOf,
   viewOf,
 } from '../testing/fake-agent.ts'
-import { FAILED, NOT_ASKED, type ServerQueryResult, statusDocument, takeMemberSnapshot } from './picture.ts'
+import { FAILED, NOT_ASKED, type ServerQueryResult, statusDocument, takeMemberSnapshot } from './snapshot.ts'
 
 const seen = (observation: Observation): ServerQueryResult => ({ kind: 'observed', observation })
 const document = (status: MemberStatus, look: ServerQueryResult) => statusDocument(takeMemberSnapshot(status, look))

@@ -34,7 +34,7 @@ export interface MemberSnapshot {
   readonly observation: Observation | null
   readonly replicationState: 'streaming' | 'in archive recovery' | null
   /** The role that the `sync` key gives this standby, or `null` if it gives none. */
-  readonly standby: 'sync_standby' | 'quorum_standby' | null
+  readonly syncRole: 'sync_standby' | 'quorum_standby' | null
 }
 
 /** Tells whether a server in this state can answer at all (spec rest-api.md 1.3). */
@@ -45,7 +45,7 @@ export function isWorthAsking(state: InstanceState): boolean {
 export function takeMemberSnapshot(status: MemberStatus, query: ServerQueryResult): MemberSnapshot {
   if (query.kind !== 'observed') {
     const state = query.kind === 'failed' && status.state === 'running' ? 'unknown' : status.state
-    return { status, state, role: status.role, observation: null, replicationState: null, standby: null }
+    return { status, state, role: status.role, observation: null, replicationState: null, syncRole: null }
   }
   const { observation } = query
   const seen: Role = observation.inRecovery ? 'replica' : 'primary'
@@ -57,7 +57,7 @@ export function takeMemberSnapshot(status: MemberStatus, query: ServerQueryResul
     role,
     observation,
     replicationState: replicationState(observation),
-    standby: role === 'replica' ? standbyKind(status) : null,
+    syncRole: role === 'replica' ? standbyKind(status) : null,
   }
 }
 
@@ -68,7 +68,7 @@ function replicationState({ inRecovery, walReceiver, hasRestoreCommand }: Observ
 }
 
 /** The kind of synchronous standby that this member is; `null`: the `sync` key does not list it, or synchronous mode is off. */
-function standbyKind({ name, settings, view }: MemberStatus): MemberSnapshot['standby'] {
+function standbyKind({ name, settings, view }: MemberStatus): MemberSnapshot['syncRole'] {
   const mode = syncMode(settings)
   if (mode === 'off' || !view || !isVoter(view.sync, name)) return null
   return mode === 'quorum' ? 'quorum_standby' : 'sync_standby'
@@ -144,7 +144,7 @@ function walOnDiskOf({ walOnDisk }: MemberStatus): StatusDocument['wal_on_disk']
 
 /** The fields that only a server that has answered can give: its start time, WAL positions, timeline and WAL senders. */
 function serverPart(snapshot: MemberSnapshot, observation: Observation): Partial<StatusDocument> {
-  const { status, standby, replicationState } = snapshot
+  const { status, syncRole, replicationState } = snapshot
   const senders = observation.walSenders.map((sender) => ({
     usename: sender.userName,
     application_name: sender.applicationName,
@@ -164,8 +164,8 @@ function serverPart(snapshot: MemberSnapshot, observation: Observation): Partial
           paused: observation.replayPaused,
         }
       : { location: observation.primaryLsn },
-    sync_standby: standby === 'sync_standby',
-    quorum_standby: standby === 'quorum_standby',
+    sync_standby: syncRole === 'sync_standby',
+    quorum_standby: syncRole === 'quorum_standby',
     timeline: observation.inRecovery ? status.localTimeline : observation.timeline,
     replication_state: replicationState ?? undefined,
     replication: senders,
