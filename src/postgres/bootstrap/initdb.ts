@@ -17,6 +17,8 @@ import { scramSecret } from './scram.ts'
 
 /** The first of these lines names the cause. It is initdb's own, or that of the server which initdb runs. */
 const ERROR_LINE = /^\S*initdb: (?!warning|hint|detail)|\b(FATAL|PANIC): /
+/** If this statement of initdb fails, the server prints it with the password. */
+const PASSWORD_STATEMENT = / WITH PASSWORD E'/
 const REASON_MAX = 240
 
 /**
@@ -40,6 +42,7 @@ export async function runInitdb(
     const all = [...own, ...user, ...more, dataDir]
     const errors: string[] = []
     const onErrorLine = (line: string): boolean => {
+      if (PASSWORD_STATEMENT.test(line)) return true
       if (errors.length === 0 && ERROR_LINE.test(line)) errors.push(line)
       return false
     }
