@@ -29,3 +29,9 @@ test('an unknown error text, or a known one under another problem code, gets the
   assert.equal(remedyText('cannot_start', 'PANIC: could not locate a valid checkpoint'), remedyText('cannot_start'))
   assert.equal(remedyText('backup_fails', 'password authentication failed'), remedyText('backup_fails'))
 })
+
+test('a missing password and a connection timeout get their remedies also in the words of a 5.6 agent, which have no error code', () => {
+  const noPassword = 'the server asks for the password of "postgres", and none is configured'
+  assert.match(remedyText('cannot_log_in', noPassword), /postgresql.authentication/)
+  assert.match(remedyText('cannot_log_in', 'no connection in time'), /firewall/)
+})

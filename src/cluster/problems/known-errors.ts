@@ -41,6 +41,7 @@ const START_ERRORS: Remedies = [
   [/FATAL: directory ".*" does not exist/, "Create that directory on this host, for the agent's user."],
 ]
 
+/** A 5.6 agent says `asks for the password` and `no connection in time` without an error code. */
 const connectionErrors = ({
   client,
   server = 'that server',
@@ -60,7 +61,7 @@ const connectionErrors = ({
     `Admit that user and host in postgresql.pg_hba${isOnKubernetes ? '' : `, or else in pg_hba.conf on ${server}`}.`,
   ],
   [
-    /password authentication failed|fe_sendauth|no password supplied/,
+    /password authentication failed|fe_sendauth|no password supplied|asks for the password/,
     `Put the ${password} into postgresql.authentication on ${client ?? 'this member'}, and reload ${client ? 'the agent there' : 'its agent'}. An expired VALID UNTIL gives the same error.`,
   ],
   [/certificate (has )?expired/, 'Renew the certificate, and reload the member that presents it.'],
@@ -83,7 +84,7 @@ const connectionErrors = ({
   [/altnames|does not match host name/, 'Give the server a certificate for the address that is used, and reload it.'],
   [/exceeds "?max_wal_senders/, `End unused replication connections on ${server}, or raise max_wal_senders.`],
   [
-    /ECONNREFUSED|E(HOST|NET)UNREACH|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|Connection (refused|timed out)|No route to host|Network is unreachable|could not translate host name/,
+    /ECONNREFUSED|E(HOST|NET)UNREACH|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|no connection in time|Connection (refused|timed out)|No route to host|Network is unreachable|could not translate host name/,
     `Check the address of ${server}, and the network and the firewall in front of it.`,
   ],
 ]
