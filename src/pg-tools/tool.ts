@@ -8,8 +8,8 @@ import { type ProcessSignaller, runProcess } from './process.ts'
 
 export type ToolOutcome =
   | { readonly kind: 'done'; readonly output: string }
-  /** `reason` is the tool's error message, or says why the tool did not run or end. */
-  | { readonly kind: 'failed'; readonly reason: string }
+  /** `reason` is the tool's error message, or says why the tool did not run or end. `wasStopped`: by the caller or the time limit. */
+  | { readonly kind: 'failed'; readonly reason: string; readonly wasStopped?: true }
 
 export interface ToolOptions {
   /** The time limit for the whole run, so that a program that hangs does not block the caller. */
@@ -71,7 +71,8 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
   if (limit.signal.aborted) {
     // If the caller's signal has aborted, `limit` has taken over its reason. Otherwise the time limit has run out.
     const cancelled = limit.signal.reason === options.signal.reason
-    return { kind: 'failed', reason: cancelled ? 'cancelled' : `no answer within ${Math.round(limitMs / 1000)} s` }
+    const reason = cancelled ? 'cancelled' : `no answer within ${Math.round(limitMs / 1000)} s`
+    return { kind: 'failed', reason, wasStopped: true }
   }
   if (code === 0) return { kind: 'done', output: stdout }
   const otherwise = `${argv[0]} ended with ${code ?? 'a signal'}`

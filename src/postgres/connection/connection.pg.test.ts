@@ -72,6 +72,7 @@ before(async () => {
   await writeFile(
     join(cluster.dataDir, 'pg_hba.conf'),
     `local all all trust
+local replication all trust
 hostssl all only_tls 127.0.0.1/32 trust
 hostnossl all only_plain 127.0.0.1/32 trust
 host all only_tls,only_plain 127.0.0.1/32 reject
@@ -175,6 +176,17 @@ test('connecting to a server that accepts the TCP connection but never answers f
   }
   assert.equal(clock.now(), 900)
   silent.close()
+})
+
+test('a failure says so if the client itself has ended the attempt: at the first WAL of a stream, or for lack of a password', async () => {
+  const causeOf = (outcome: SqlOutcome | null): string | undefined =>
+    outcome?.kind === 'unreachable' ? outcome.ownCause : JSON.stringify(outcome)
+  assert.equal(causeOf(await connection({ password: '' }).open(within(30_000))), 'no password')
+  assert.equal(causeOf(await connection({ password: 'wrong' }).open(within(30_000))), undefined)
+  const standby = connection({ host: cluster.socketDir, user: 'postgres', replication: 'true' })
+  const start = await cluster.sql('SELECT pg_current_wal_flush_lsn() - 8')
+  const outcome = await standby.query(`START_REPLICATION PHYSICAL ${start.trim()}`, [], within(30_000))
+  assert.equal(causeOf(outcome), 'sends WAL')
 })
 
 test('the loss of an idle connection is reported, but a deliberate close is not', async () => {

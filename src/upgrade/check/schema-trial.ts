@@ -21,9 +21,8 @@ export type { Login }
 const STEP_LIMIT_MS = 600_000
 /** Matches the line with the error. The last line would not do, because PostgreSQL's programs print a hint after their error. */
 const REASON_AT = /\b(?:ERROR|FATAL)\b|: error: /
-/** These errors may be due to the folder or the time limit of the trial restore itself, and do not show that the upgrade would fail. */
-const ENVIRONMENT_ERROR =
-  /No space left|quota exceeded|Read-only file system|could not create directory|^cancelled|^no answer within/
+/** These errors may be due to the folder of the trial restore itself, and do not show that the upgrade would fail. */
+const ENVIRONMENT_ERROR = /No space left|quota exceeded|Read-only file system|could not create directory/
 const ERRORS_MAX = 5
 const MESSAGE_MAX = 200
 const PORT = '5432'
@@ -74,8 +73,10 @@ export async function trySchema(
     const server = new TrialServer(source, place, signal)
     const initialized = await server.run('initdb', '-D', dataDir, ...INITDB_OPTIONS)
     if (initialized.kind === 'failed') {
-      const { reason } = initialized
-      return ENVIRONMENT_ERROR.test(reason) ? impossible(reason) : { kind: 'impossible', reason, isInitdbBroken: true }
+      const { reason, wasStopped } = initialized
+      return wasStopped || ENVIRONMENT_ERROR.test(reason)
+        ? impossible(reason)
+        : { kind: 'impossible', reason, isInitdbBroken: true }
     }
     const settings = { ...(await forTemporaryServer(libraries, place, signal)), fsync: 'off', shared_buffers: '32MB' }
     await writeFile(join(dataDir, 'postgresql.auto.conf'), printSettings(settings))
