@@ -8,7 +8,7 @@
  */
 
 import type { RestServer } from '../api/server/rest-server.ts'
-import type { BackupScheduler } from '../backup/keeper.ts'
+import type { BackupScheduler } from '../backup/scheduler.ts'
 import type { TaskName } from '../cluster/background-tasks.ts'
 import { isNostream, publishedTags } from '../cluster/keys/tags.ts'
 import type { ClusterView } from '../cluster/keys/view.ts'

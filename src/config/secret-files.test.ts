@@ -17,7 +17,7 @@ import { mergePatch } from './merge.ts'
 import { readSecrets } from './secret-files.ts'
 import { configurationSchema } from './validation/schema.ts'
 import { runValidation } from './validation/validate.ts'
-import { realHostProbes } from './validation/world.ts'
+import { realHostProbes } from './validation/host-probes.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-secrets-'))
 after(() => rmSync(folder, { recursive: true }))

@@ -27,6 +27,8 @@ export type Answer =
     }
   | { readonly kind: 'unreachable'; readonly reason: string; readonly mayHaveApplied: boolean }
 
+export type StreamAttempt = HttpStream | { readonly kind: 'failed'; readonly reason: string; readonly status?: number }
+
 /** How the DCS is reached: its servers, and the credentials and parameters that go with each request. */
 export interface Access {
   readonly http: HttpClient
@@ -164,25 +166,22 @@ export class Gateway {
     return attempt
   }
 
-  /**
-   * Makes one attempt to open a stream, which lasts until the signal aborts.
-   * @returns the stream, or the reason for a failure
-   */
-  async stream(request: Request, signal: AbortSignal): Promise<HttpStream | string> {
+  /** Makes one attempt to open a stream, which lasts until the signal aborts. */
+  async stream(request: Request, signal: AbortSignal): Promise<StreamAttempt> {
     const { clock, timing, refresh } = this.#deps
     const { retryTimeoutMs } = timing()
     const budget = { deadline: later(clock.now(), retryTimeoutMs), signal }
     const refreshFailure = await refresh?.(budget)
-    if (refreshFailure) return refreshFailure
+    if (refreshFailure) return { kind: 'failed', reason: refreshFailure }
     const endpoint = this.endpoint
     const stream = await this.access.http.stream(this.#asHttpRequest(request), { ...budget, connectMs: retryTimeoutMs })
     if (stream.kind === 'stream' && stream.status === 200) return stream
     this.#endpointIndex += 1
-    if (stream.kind === 'failed') return `${endpoint}: ${stream.reason}`
+    if (stream.kind === 'failed') return { kind: 'failed', reason: `${endpoint}: ${stream.reason}` }
     stream.close()
     // The result is not needed. The call lets an adapter react to the status, as it does for any other answer.
     this.#deps.meaning?.({ status: stream.status, headers: stream.headers, body: '' })
-    return `${endpoint}: the watch was answered with status ${stream.status}`
+    return { kind: 'failed', reason: `${endpoint}: the watch was answered with status ${stream.status}`, status: stream.status }
   }
 
   async #try(request: Request, limits: Budget & { readonly connectMs: number }): Promise<Attempt> {

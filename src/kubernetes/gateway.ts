@@ -1,6 +1,6 @@
 import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
-import type { HttpRequest, HttpStream } from '../http/client.ts'
-import { type Gateway as HttpGateway, type Meaning, type Request as Sent, usualMeaning } from '../http/gateway.ts'
+import type { HttpRequest } from '../http/client.ts'
+import { type Gateway as HttpGateway, type Meaning, type Request as Sent, type StreamAttempt, usualMeaning } from '../http/gateway.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { RetryPolicy } from '../ports/dcs.ts'
 
@@ -37,7 +37,7 @@ export class Gateway {
     return { kind: 'answer', status, document: parseJson(body), mayHaveApplied }
   }
 
-  stream(request: Request, signal: AbortSignal): Promise<HttpStream | string> {
+  stream(request: Request, signal: AbortSignal): Promise<StreamAttempt> {
     return this.#http.stream(toHttpRequest(request), signal)
   }
 }

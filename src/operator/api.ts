@@ -169,31 +169,28 @@ export class KubernetesApi {
     }
   }
 
-  /**
-   * Passes each change after `revision` to `onChange`, until the server ends the watch. The caller then has to list again.
-   * @returns the reason why the watch has ended
-   */
+  /** Passes each change after `revision` to `onChange`, until the watch ends or fails. The caller then has to list again. */
   async watch<K extends Kind>(
     selection: Selection<K>,
     revision: string,
     onChange: (object: Kinds[K], isGone: boolean) => void,
     signal: AbortSignal,
-  ): Promise<string> {
+  ): Promise<'ended' | 'forbidden'> {
     const query = { watch: 'true', resourceVersion: revision, timeoutSeconds: '600' }
     const stream = await this.#gateway.stream(selecting(selection, 'PartialObjectMetadata', query), signal)
-    if (typeof stream === 'string') return stream
+    if (stream.kind === 'failed') return stream.status === 403 ? 'forbidden' : 'ended'
     let rest = ''
     for await (const chunk of stream.chunks) {
       const lines = (rest + chunk).split('\n')
       rest = lines.pop() ?? ''
       for (const line of lines) {
         const { type, object } = asMap(parseJson(line))
-        if (!isObject(object) || type === 'ERROR') return 'the watch has expired'
+        if (!isObject(object) || type === 'ERROR') return 'ended'
         onChange(listedAs(selection.kind, object), type === 'DELETED')
       }
-      if (rest.length > EVENT_MAX) return 'the watch was answered with an event that never ends'
+      if (rest.length > EVENT_MAX) return 'ended'
     }
-    return 'the watch has ended'
+    return 'ended'
   }
 
   async #call<K extends Kind, T>(

@@ -38,7 +38,7 @@ async function afterPowerLoss(t: TestContext) {
       const items = kind === 'Pod' ? pods : kind === 'postgresql' ? clusters : []
       return { revision: '1', items: items.map((item) => asKind(kind, item)) }
     },
-    watch: (_kind, _at, _tell, signal) => aborted(signal).then(String),
+    watch: (_kind, _at, _tell, signal) => aborted(signal).then(() => 'ended' as const),
     delete: async ({ name }, _, options) => {
       done.deleted.push([name, options?.uid])
       return succeeded({})

@@ -204,8 +204,8 @@ export class Controller {
       // A drain may have evicted the previous operator and still be waiting. Nodes, pods and manifests are listed in any order, so the drained nodes
       // are checked again after each list. The kinds of which only metadata are listed, such as Secrets, have no bearing on a drain.
       if (!selection.isMetadataOnly) this.#queueClustersOnNodes(this.#drainedNodes)
-      const end = await api.watch(selection, listed.revision, onObject, signal).catch(String)
-      const isRefused = end.endsWith('status 403')
+      const end = await api.watch(selection, listed.revision, onObject, signal).catch(() => 'ended')
+      const isRefused = end === 'forbidden'
       // Only the first refusal in a row is logged.
       if (isRefused && relistMs === RELIST_MS) log.warning(`${kind}s are polled: the operator's RBAC lacks "watch"`)
       relistMs = isRefused ? FORBIDDEN_POLL_MS : RELIST_MS

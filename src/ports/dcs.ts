@@ -18,7 +18,7 @@ export type StoreOutcome<T = undefined> =
   | { readonly kind: 'unknown'; readonly reason: string }
 
 /** `isFinal`: the write did not merely lose a race. The DCS rejects the document itself or the writer, so a retry is useless. */
-export type ConfigOutcome = StoreOutcome & { readonly isFinal?: true }
+export type ConfigOutcome = StoreOutcome & { readonly isFinal?: true; readonly isTooLarge?: true }
 
 export const DONE: StoreOutcome = { kind: 'done', value: undefined }
 

@@ -1,6 +1,6 @@
 import { ArchiveReader } from '../../backup/archive-reader.ts'
 import { readClaimant } from '../../backup/claim.ts'
-import { BackupScheduler } from '../../backup/keeper.ts'
+import { BackupScheduler } from '../../backup/scheduler.ts'
 import { testRestore } from '../../backup/test-restore.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'

@@ -158,14 +158,14 @@ for (const method of ['PATCH', 'PUT']) {
   })
 
   test(`${method} /config answers with the reason for which the DCS rejects a document, and with 413 if it is too large`, async () => {
-    for (const [reason, status] of [
+    for (const [reason, status, isTooLarge] of [
       ['etcdserver: request is too large', 413],
-      ['config has 1900000 bytes, more than ZooKeeper takes (1 MiB)', 413],
+      ['config has 1900000 bytes, more than ZooKeeper takes (1 MiB)', 413, true],
       ['metadata.annotations: Too long: may not be more than 262144 bytes', 413],
       ['etcdserver: permission denied', 502],
     ] as const) {
       const agent = withConfig({})
-      agent.store.writeConfig = async () => ({ kind: 'refused', reason, isFinal: true })
+      agent.store.writeConfig = async () => ({ kind: 'refused', reason, isFinal: true, ...(isTooLarge && { isTooLarge }) })
       const answer = await ask(`${method} /config`, { a: 1 }, { agent })
       assert.equal(answer.status, status)
       assert.ok(answer.body.includes(reason), answer.body)

@@ -9,7 +9,7 @@ import { at } from '../../config/document-path.ts'
 import { readDynamic } from '../../config/dynamic.ts'
 import { sameDocument } from '../../config/merge.ts'
 import { patchedConfig, replacedConfig } from '../../config/stored-state.ts'
-import type { Dcs } from '../../ports/dcs.ts'
+import type { ConfigOutcome, Dcs } from '../../ports/dcs.ts'
 import { programRefusal } from '../access/members.ts'
 import { withBody } from '../body.ts'
 import { type Call, freshView, type Handler, withRequestBudget } from '../call.ts'
@@ -37,7 +37,7 @@ export const patchConfig = withBody('required', async (patch, call) => {
     if (invalid) return invalid
     const written = await write(merged, version, call)
     // A final refusal would happen again, as for a value that is too large. Any other means that another client has changed the key meanwhile.
-    if (written.kind === 'refused') return written.isFinal ? rejectedByDcs(written.reason) : errorPage(409)
+    if (written.kind === 'refused') return written.isFinal ? rejectedByDcs(written) : errorPage(409)
     if (written.kind === 'unknown') return storeUnavailable()
     warnOfUnusable(merged, call)
   }
@@ -72,7 +72,7 @@ export const replaceConfig = withBody('required', async (proposed, call) => {
       if (invalid) return invalid
       const written = await write(document, current?.version ?? null, call)
       if (written.kind === 'unknown') break
-      if (written.kind === 'refused' && written.isFinal) return rejectedByDcs(written.reason)
+      if (written.kind === 'refused' && written.isFinal) return rejectedByDcs(written)
       if (written.kind === 'refused') continue
       warnOfUnusable(document, call)
     }
@@ -113,11 +113,11 @@ function refuseInvalid(before: JsonObject, after: JsonObject): ApiResponse | nul
   return added.length === 0 ? null : text(400, added.join('\n'))
 }
 
-/** Only the DCS's error text shows that it has rejected a write for its size. */
-const TOO_LARGE = /too (large|long|big)|larger than|answered 413|bytes, more than/i
+/** etcd and Kubernetes show only in their error text that they have rejected a write for its size. */
+const TOO_LARGE = /too (large|long|big)|larger than/i
 
-function rejectedByDcs(reason: string): ApiResponse {
-  return text(TOO_LARGE.test(reason) ? 413 : 502, `The DCS rejected the configuration: ${reason}`)
+function rejectedByDcs({ reason, isTooLarge }: Extract<ConfigOutcome, { readonly kind: 'refused' }>): ApiResponse {
+  return text(isTooLarge || TOO_LARGE.test(reason) ? 413 : 502, `The DCS rejected the configuration: ${reason}`)
 }
 
 function write(document: JsonObject, version: Version | null, call: Call): ReturnType<Dcs['writeConfig']> {

@@ -5,7 +5,7 @@
 import type { KeyProblem } from '../../cluster/reports/problem.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { parseBool, parseInteger, parseReal, textForm } from '../../cluster/text/values.ts'
-import type { HostProbes } from './world.ts'
+import type { HostProbes } from './host-probes.ts'
 
 /** Everything a check may look at besides the value. */
 export interface Context {

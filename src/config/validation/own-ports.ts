@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { textAt } from '../document-path.ts'
-import type { HostProbes } from './world.ts'
+import type { HostProbes } from './host-probes.ts'
 
 /** The line of postmaster.pid that has the port. */
 const PORT_LINE = 3

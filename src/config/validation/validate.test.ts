@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tooOld } from '../../cluster/supported-server.ts'
 import { runValidation, type ValidationResult } from './validate.ts'
-import type { HostProbes } from './world.ts'
+import type { HostProbes } from './host-probes.ts'
 
 const RIGHT = `
 name: n1

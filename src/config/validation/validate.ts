@@ -19,7 +19,7 @@ import type { Issue } from './check.ts'
 import { machineWarnings } from './machine-warnings.ts'
 import { ownPorts } from './own-ports.ts'
 import { configurationIssues } from './schema.ts'
-import { type HostProbes, realHostProbes } from './world.ts'
+import { type HostProbes, realHostProbes } from './host-probes.ts'
 
 export interface ValidationRequest {
   readonly configPath: string | null

@@ -241,5 +241,6 @@ export class ConsulTree extends MirroredTree<Parts> implements Tree {
 function outcomeOfBadAnswer(answer: Answer, reason = '', mayHaveApplied = answer.mayHaveApplied): WriteOutcome {
   if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
   const text = reason || answerText(answer)
-  return { kind: mayHaveApplied || answer.status >= 500 ? 'unknown' : 'forbidden', reason: text }
+  if (mayHaveApplied || answer.status >= 500) return { kind: 'unknown', reason: text }
+  return { kind: 'forbidden', reason: text, ...(answer.status === 413 && { isTooLarge: true }) }
 }

@@ -4,6 +4,7 @@ import { KEYS } from '../../cluster/keys/view.ts'
 import { type Json, parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import type { HttpStream } from '../../http/client.ts'
+import type { StreamAttempt } from '../../http/gateway.ts'
 import { type Gateway, messageOf, type Request } from '../../kubernetes/gateway.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
@@ -78,8 +79,8 @@ export class ObjectSource implements Source {
       const open = (collection: Collection) => this.#open(collection, revision, watches.signal)
       const [objects, pods] = await Promise.all([open('objects'), open('pods')])
       if (signal.aborted) return WATCH_DROPPED
-      if (typeof objects === 'string') return watchFailure(objects)
-      if (typeof pods === 'string') return watchFailure(pods)
+      if (objects.kind === 'failed') return watchFailure(objects.reason)
+      if (pods.kind === 'failed') return watchFailure(pods.reason)
       sink.began()
       const onEvent = (collection: Collection) => (event: Json) => this.#passOnEvent(collection, event, revision, sink)
       const ended = await Promise.race([readLines(objects, onEvent('objects')), readLines(pods, onEvent('pods'))])
@@ -105,7 +106,7 @@ export class ObjectSource implements Source {
     return { revision: list.metadata.resourceVersion, items: list.items.flatMap((item) => readObject(item) ?? []) }
   }
 
-  #open(collection: Collection, revision: string, signal: AbortSignal): Promise<HttpStream | string> {
+  #open(collection: Collection, revision: string, signal: AbortSignal): Promise<StreamAttempt> {
     const query = {
       watch: 'true',
       allowWatchBookmarks: 'true',

@@ -236,7 +236,7 @@ export class TreeDcs implements Store {
 
   async writeConfig(document: JsonObject, seen: Version | null, budget: Budget): Promise<ConfigOutcome> {
     const outcome = await this.#put(KEYS.config, document, unlessChanged(KEYS.config, seen), 'once', budget)
-    return outcome.kind === 'forbidden' ? { ...asDone(outcome), isFinal: true } : asDone(outcome)
+    return outcome.kind === 'forbidden' ? { ...outcome, kind: 'refused', isFinal: true } : asDone(outcome)
   }
 
   async writeSync(state: SyncWrite, seen: Version | null, budget: Budget): Promise<StoreOutcome<Version | null>> {

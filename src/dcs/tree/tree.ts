@@ -109,7 +109,7 @@ export type WriteOutcome =
   /** The conditions do not hold, and no earlier attempt of this write has been applied or can still be. `present` is the key's actual value. */
   | { readonly kind: 'not-applied'; readonly present: StoredValue | null; readonly lease: Lease | null }
   /** The DCS refuses the write whatever the keys are, as for a missing permission or too large a value. Nothing was done. */
-  | { readonly kind: 'forbidden'; readonly reason: string }
+  | { readonly kind: 'forbidden'; readonly reason: string; readonly isTooLarge?: true }
   /** After a timeout or any unclassified error, the write may have been applied, or may still be. */
   | { readonly kind: 'unknown'; readonly reason: string }
 

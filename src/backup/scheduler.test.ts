@@ -11,7 +11,7 @@ import type { Clock } from '../ports/clock.ts'
 import { Scheduler } from '../ports/scheduler.ts'
 import { ArchiveReader } from './archive-reader.ts'
 import type { Backup, Repository } from './core/repository.ts'
-import { type BackupFacts, BackupScheduler } from './keeper.ts'
+import { type BackupFacts, BackupScheduler } from './scheduler.ts'
 import type { BackupTool } from './tools/port.ts'
 
 const quiet = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
