@@ -20,11 +20,11 @@ async function reinit(db2: JsonObject, more: Keys = {}): Promise<string> {
   return err
 }
 
-test('reinit names the diverged WAL that a new copy gives up', async () => {
+test('reinit names the diverged WAL that it gives up', async () => {
   for (const state of [IDLE, {}])
     assert.match(
       await reinit({ ...state, timeline: 3, xlog_location: FORK + 13e6 }),
-      /db2 has diverged: it has at least 13 MB of WAL that the leader db1 lacks\. A new copy gives up the commits/,
+      /db2 has diverged: it has at least 13 MB of WAL that the leader db1 lacks\. Reinitializing it gives up the commits/,
     )
 })
 

@@ -82,13 +82,13 @@ export function newCopyLoss(view: ClusterView, member: Member): string | null {
   const surplus = (end.lsn ?? 0) - (sharedEnd(view, end) ?? 0)
   const keep = 'To keep them, copy its data directory first'
   if (surplus > 0)
-    return `${name} has diverged: it has at least ${bytesText(surplus)} of WAL that the leader ${leader.name} lacks. A new copy gives up the commits in that WAL. ${keep}`
+    return `${name} has diverged: it has at least ${bytesText(surplus)} of WAL that the leader ${leader.name} lacks. Reinitializing it gives up the commits in that WAL. ${keep}`
   const whyUnknown = data.problems.some(({ code }) => code === 'cannot_rewind')
     ? 'it cannot follow the leader'
     : whyMayBeAhead(view, end, theirs, data.replicationState === 'streaming')
   return (
     whyUnknown &&
-    `It is unknown whether ${name} has commits that the leader ${leader.name} lacks, because ${whyUnknown}. A new copy would give them up. ${keep}`
+    `It is unknown whether ${name} has commits that the leader ${leader.name} lacks, because ${whyUnknown}. Reinitializing it would give them up. ${keep}`
   )
 }
 

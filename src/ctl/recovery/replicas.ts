@@ -78,12 +78,12 @@ export async function copyOlderReplicas(session: Session, group: Group): Promise
   )
   for (const target of older) {
     session.terminal.write(
-      `${target.name} is run by Patroni or an outdated agent. Waiting until it begins a new copy\n`,
+      `${target.name} is run by Patroni or an outdated agent. Waiting until it is reinitialized\n`,
     )
     const obstacle = await discardData(session, target)
     if (obstacle !== null)
       throw new CtlError(
-        `${target.name} needs a new copy, because its agent could rewind wrongly. ${obstacle}\n` +
+        `${target.name} must be reinitialized, because its agent could rewind wrongly. ${obstacle}\n` +
           `The data are restored${group.settings.paused ? ', and the cluster is still paused' : ''}. ` +
           `Remove the cause, or stop the agent of ${target.name} and reinitialize it later. Then run this command again`,
       )

@@ -97,7 +97,7 @@ export async function checkUpgrade(
 function partnerSiteWarnings(dynamic: JsonObject): readonly Finding[] {
   const partner = parsePartnerSite(dynamic['partner_site'])
   if (!partner) return []
-  const text = `The standby cluster at ${partner.host} cannot follow the upgraded data by itself, so it lacks all later writes until it has a new copy`
+  const text = `The standby cluster at ${partner.host} cannot follow the upgraded data by itself, so it lacks all later writes until it is reinitialized`
   return [
     warning(null, text, [
       'Install the new version there too. After the upgrade, run on one of its hosts: matriarchctl demote-cluster --rejoin',

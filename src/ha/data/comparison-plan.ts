@@ -48,10 +48,9 @@ export function awaitsWalComparison({ reuse }: Divergence): boolean {
   return reuse !== null && (reuse.isProven || reuse.until !== null)
 }
 
-/** In `known`, `clearedFor` is the leader for which no repair is due. `awaitsRemoval`: a rewind has failed, and no setting allowed a new copy. */
 export function isComparisonDue(known: Divergence, { server, leader, isPaused, now }: ComparisonFacts): boolean {
   const { clearedFor, lastRepair } = known
-  if (lastRepair === 'failed' && known.awaitsRemoval && !isPaused && now >= known.retryAt) return true
+  if (lastRepair === 'failed' && known.awaitsReinitPermission && !isPaused && now >= known.retryAt) return true
   // The files of a stopped server may have changed in any way, unless a repair was the last to touch them.
   if (server === 'stopped') return lastRepair === null
   if (server.mayHaveDiverged || (awaitsWalComparison(known) && leader !== null && lastRepair !== 'failed')) return true

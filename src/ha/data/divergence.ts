@@ -1,8 +1,13 @@
 /**
  * A member whose WAL has diverged from the leader's needs pg_rewind or a new copy, and finding and repairing that takes
- * several cycles. This file writes the state between them (state/divergence.ts). A comparison of timeline histories is
- * first pending. It ends in a `finding`, which is a divergence to repair, or lets the member follow that leader
- * (`clearedFor`). The source of a comparison is the leader, or in a standby cluster the remote primary.
+ * several cycles. This file writes the state between them (state/divergence.ts):
+ *
+ *   comparison pending -> no divergence: the member may follow that leader (`clearedFor`)
+ *                      -> a `finding` -> repaired: cleared as above
+ *                                     -> failed: another comparison and repair after a backoff
+ *
+ * The source of a comparison is the leader, or in a standby cluster the remote primary. `reuse` is a sign that two
+ * histories have the same timeline ID; such a standby does not stream until its WAL has been compared.
  */
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
@@ -19,7 +24,7 @@ import {
   type LocalServerState,
 } from './comparison-plan.ts'
 
-const NOTHING_TO_REPAIR = { obstacle: null, failures: 0, awaitsRemoval: false, retryAt: LONG_AGO } as const
+const NOTHING_TO_REPAIR = { obstacle: null, failures: 0, awaitsReinitPermission: false, retryAt: LONG_AGO } as const
 const COMPARISON_DUE = { isComparisonPending: true, clearedFor: null, finding: null } as const
 const NOTHING_FOUND = { finding: null, isComparisonPending: false, lastRepair: null } as const
 
@@ -67,7 +72,7 @@ export async function refreshComparisonState(
   mayRemove: boolean,
 ): Promise<void> {
   const { memory } = c
-  const { finding, lastVerdict, awaitsRemoval } = memory.divergence
+  const { finding, lastVerdict, awaitsReinitPermission } = memory.divergence
   const isPaused = memory.settings.paused
   const current = source && sourceAndTimelineOf(source)
   if (current && lastVerdict && lastVerdict.leader !== current.name) updateDivergence(memory, { lastVerdict: null })
@@ -75,8 +80,8 @@ export async function refreshComparisonState(
     markComparisonDue(memory)
   // If a setting now allows the data to be replaced by a new copy, the backoff ends. The histories are compared again first, because data are never
   // removed on the strength of an old comparison.
-  if (awaitsRemoval && mayRemove && !isPaused)
-    updateDivergence(memory, { ...COMPARISON_DUE, awaitsRemoval: false, retryAt: LONG_AGO })
+  if (awaitsReinitPermission && mayRemove && !isPaused)
+    updateDivergence(memory, { ...COMPARISON_DUE, awaitsReinitPermission: false, retryAt: LONG_AGO })
   const facts = { server, leader: source?.kind === 'member' ? current : null, isPaused, now: c.clock.now() }
   if (isComparisonDue(memory.divergence, facts)) await requestComparison(c, source)
 }
@@ -88,8 +93,8 @@ export async function refreshComparisonState(
  */
 export async function requestComparison({ memory, recovery, signal }: Scope, source: Upstream | null): Promise<void> {
   if (mayNeedRepair(memory)) return
-  const isPermitted = recovery.removeOnDivergedTimelines || memory.divergence.failures > 0
-  const obstacle = isPermitted || awaitsWalComparison(memory.divergence) ? null : await recovery.rewindObstacle(signal)
+  const skipsRewindCheck = recovery.removeOnDivergedTimelines || memory.divergence.failures > 0
+  const obstacle = skipsRewindCheck || awaitsWalComparison(memory.divergence) ? null : await recovery.rewindObstacle(signal)
   if (obstacle === null) markComparisonDue(memory)
   else recordNoDivergence(memory, source && sourceAndTimelineOf(source), obstacle)
 }
@@ -124,6 +129,7 @@ export function recordRepairObstacle(memory: Known, obstacle: string): void {
 
 /** Records that a rewind or a new copy has replaced the data, so that the divergence that was found no longer applies. */
 export function resetForNewData(memory: Known, lastRepair: 'rewound' | null = null): void {
+  // The new data come from the leader that the finding names, so they are cleared for that leader.
   recordNoDivergence(memory, memory.divergence.finding ?? memory.divergence.clearedFor)
   updateDivergence(memory, { lastRepair, lastVerdict: null, reuse: null })
 }
@@ -152,7 +158,7 @@ export function recordRefusedCopy(memory: Known & Pick<Memory, 'settings'>, obst
 
 /** Records that a rewind has failed and no setting allows a new copy in its place, so that the repair resumes when one does. */
 export function recordRemovalForbidden(memory: Known): void {
-  updateDivergence(memory, { awaitsRemoval: true })
+  updateDivergence(memory, { awaitsReinitPermission: true })
 }
 
 /** The repaired server has been started. */

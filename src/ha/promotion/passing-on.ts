@@ -4,6 +4,7 @@
  *
  * Invariant: the lock is released only for a member that has all of this member's WAL, and whose own promotion has not just failed. So no commit is
  * lost, and if all members have the same obstacle, the last one keeps the lock and goes on trying.
+ * The exception is `giveUpIfNeverPromoted`, the last resort after `primary_start_timeout`: it is a failover, under the election's usual rules.
  */
 
 import { isStarting } from '../../cluster/instance.ts'

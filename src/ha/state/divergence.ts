@@ -57,7 +57,7 @@ export interface Divergence {
   /** The number of repairs that have failed in a row. */
   readonly failures: number
   /** The last rewind failed, and no setting allowed a new copy in its place. */
-  readonly awaitsRemoval: boolean
+  readonly awaitsReinitPermission: boolean
   /** No repair is attempted before this moment. */
   readonly retryAt: Instant
 }
