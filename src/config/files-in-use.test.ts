@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runValidation } from './validation/validate.ts'
 import type { HostProbes } from './validation/host-probes.ts'
+import { runValidation } from './validation/validate.ts'
 
 /** A machine without faults, so that every finding comes from the file. */
 const PROBES: HostProbes = {

@@ -15,9 +15,9 @@ import { KEYS } from './keys/all.ts'
 import { type LocalConfiguration, type LocalOutcome, printProblem } from './local.ts'
 import { mergePatch } from './merge.ts'
 import { readSecrets } from './secret-files.ts'
+import { realHostProbes } from './validation/host-probes.ts'
 import { configurationSchema } from './validation/schema.ts'
 import { runValidation } from './validation/validate.ts'
-import { realHostProbes } from './validation/host-probes.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-secrets-'))
 after(() => rmSync(folder, { recursive: true }))

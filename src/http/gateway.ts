@@ -181,7 +181,11 @@ export class Gateway {
     stream.close()
     // The result is not needed. The call lets an adapter react to the status, as it does for any other answer.
     this.#deps.meaning?.({ status: stream.status, headers: stream.headers, body: '' })
-    return { kind: 'failed', reason: `${endpoint}: the watch was answered with status ${stream.status}`, status: stream.status }
+    return {
+      kind: 'failed',
+      reason: `${endpoint}: the watch was answered with status ${stream.status}`,
+      status: stream.status,
+    }
   }
 
   async #try(request: Request, limits: Budget & { readonly connectMs: number }): Promise<Attempt> {

@@ -1,6 +1,12 @@
 import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import type { HttpRequest } from '../http/client.ts'
-import { type Gateway as HttpGateway, type Meaning, type Request as Sent, type StreamAttempt, usualMeaning } from '../http/gateway.ts'
+import {
+  type Gateway as HttpGateway,
+  type Meaning,
+  type Request as Sent,
+  type StreamAttempt,
+  usualMeaning,
+} from '../http/gateway.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { RetryPolicy } from '../ports/dcs.ts'
 

@@ -19,7 +19,6 @@ import { peekSystemIdentifier } from '../../postgres/control-data.ts'
 import { moveDataDirectoryAside } from '../../postgres/data-change/move-aside.ts'
 import { errorText } from '../../postgres/files.ts'
 import { UpgradeFolder } from '../../postgres/upgrade-folder.ts'
-import type { Login } from '../../upgrade/login.ts'
 import { missingPreloadLibraries } from '../../upgrade/check/server-settings.ts'
 import { logFolderOf } from '../../upgrade/copy/logs.ts'
 import { type Duty, dutyOf, isListSpent } from '../../upgrade/core/in-place/duty.ts'
@@ -38,6 +37,7 @@ import {
   type PreparedUpgrade,
   prepareNewCluster,
 } from '../../upgrade/in-place/pg-upgrade.ts'
+import type { Login } from '../../upgrade/login.ts'
 import type { Server } from '../../upgrade/server.ts'
 import type { SettingsSource } from '../settings-source.ts'
 import { BinarySelector } from './binaries.ts'

@@ -165,7 +165,12 @@ for (const method of ['PATCH', 'PUT']) {
       ['etcdserver: permission denied', 502],
     ] as const) {
       const agent = withConfig({})
-      agent.store.writeConfig = async () => ({ kind: 'refused', reason, isFinal: true, ...(isTooLarge && { isTooLarge }) })
+      agent.store.writeConfig = async () => ({
+        kind: 'refused',
+        reason,
+        isFinal: true,
+        ...(isTooLarge && { isTooLarge }),
+      })
       const answer = await ask(`${method} /config`, { a: 1 }, { agent })
       assert.equal(answer.status, status)
       assert.ok(answer.body.includes(reason), answer.body)

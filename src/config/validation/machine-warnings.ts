@@ -7,8 +7,8 @@ import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import { at, textAt } from '../document-path.ts'
 import { asWritten, type LocalConfiguration, locate } from '../local.ts'
 import type { Problem } from '../types.ts'
-import { configuredBinDir, programName, programVersion } from './server-files.ts'
 import type { HostProbes } from './host-probes.ts'
+import { configuredBinDir, programName, programVersion } from './server-files.ts'
 
 /**
  * Reports what this machine lacks for a configuration that is valid in itself. These are only warnings, because the check may run as

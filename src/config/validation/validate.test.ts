@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tooOld } from '../../cluster/supported-server.ts'
-import { runValidation, type ValidationResult } from './validate.ts'
 import type { HostProbes } from './host-probes.ts'
+import { runValidation, type ValidationResult } from './validate.ts'
 
 const RIGHT = `
 name: n1

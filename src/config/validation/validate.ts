@@ -16,10 +16,10 @@ import { certificateUses, judgeCertificates, readCertificateFiles } from '../tls
 import type { Problem } from '../types.ts'
 import { printYaml } from '../yaml/yaml-print.ts'
 import type { Issue } from './check.ts'
+import { type HostProbes, realHostProbes } from './host-probes.ts'
 import { machineWarnings } from './machine-warnings.ts'
 import { ownPorts } from './own-ports.ts'
 import { configurationIssues } from './schema.ts'
-import { type HostProbes, realHostProbes } from './host-probes.ts'
 
 export interface ValidationRequest {
   readonly configPath: string | null

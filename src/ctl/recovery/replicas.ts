@@ -77,9 +77,7 @@ export async function copyOlderReplicas(session: Session, group: Group): Promise
     ({ member }) => agentKind(member.data) !== 'matriarch' || isOutdated(member.data),
   )
   for (const target of older) {
-    session.terminal.write(
-      `${target.name} is run by Patroni or an outdated agent. Waiting until it is reinitialized\n`,
-    )
+    session.terminal.write(`${target.name} is run by Patroni or an outdated agent. Waiting until it is reinitialized\n`)
     const obstacle = await discardData(session, target)
     if (obstacle !== null)
       throw new CtlError(

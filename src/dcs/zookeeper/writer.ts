@@ -198,7 +198,11 @@ export class ZnodeWriter {
     const { key, newValue } = write
     const body = multi(steps)
     if (body.length > REQUEST_MAX_BYTES) {
-      return { kind: 'forbidden', reason: `${key} has ${body.length} bytes, more than ZooKeeper takes (1 MiB)`, isTooLarge: true }
+      return {
+        kind: 'forbidden',
+        reason: `${key} has ${body.length} bytes, more than ZooKeeper takes (1 MiB)`,
+        isTooLarge: true,
+      }
     }
     const asked = await session.ask(connection, REQUEST.multi, body, readMulti, budget)
     if (asked.kind === 'lost') return again(asked.reason, asked.sent)

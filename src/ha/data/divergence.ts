@@ -94,7 +94,8 @@ export async function refreshComparisonState(
 export async function requestComparison({ memory, recovery, signal }: Scope, source: Upstream | null): Promise<void> {
   if (mayNeedRepair(memory)) return
   const skipsRewindCheck = recovery.removeOnDivergedTimelines || memory.divergence.failures > 0
-  const obstacle = skipsRewindCheck || awaitsWalComparison(memory.divergence) ? null : await recovery.rewindObstacle(signal)
+  const obstacle =
+    skipsRewindCheck || awaitsWalComparison(memory.divergence) ? null : await recovery.rewindObstacle(signal)
   if (obstacle === null) markComparisonDue(memory)
   else recordNoDivergence(memory, source && sourceAndTimelineOf(source), obstacle)
 }

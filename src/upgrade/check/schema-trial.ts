@@ -16,7 +16,6 @@ import { ICU_VERSION, OWN_PREFIX } from './inspect.ts'
 import { forTemporaryServer, type Settings } from './server-settings.ts'
 import type { Installation } from './target.ts'
 
-
 const STEP_LIMIT_MS = 600_000
 /** Matches the line with the error. The last line would not do, because PostgreSQL's programs print a hint after their error. */
 const REASON_AT = /\b(?:ERROR|FATAL)\b|: error: /
