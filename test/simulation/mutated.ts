@@ -11,6 +11,7 @@ const PARTS = [
   'src/cluster',
   'src/ports',
   'src/ha',
+  'src/raft',
   'src/dcs/tree',
   'src/router/core',
   'src/postgres/core',
