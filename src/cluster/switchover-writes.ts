@@ -41,7 +41,7 @@ export async function whyNoWrites(
   const isWritable = reply.status === 200 && role === 'primary'
   if (!isWritable) return publishedObstacle ?? 'GET /leader?writable=true fails there'
   // `/leader?writable=true` still answers 200 during the first seconds in which commits wait, so the list of WAL senders is checked too.
-  const hasStandby = replication.some(({ sync_state: state }) => state === 'sync' || state === 'quorum')
+  const hasStandby = replication.some(({ sync_state }) => sync_state === 'sync' || sync_state === 'quorum')
   return awaitsStandby && !hasStandby ? NO_STANDBY : null
 }
 

@@ -133,7 +133,7 @@ test('a bootstrapping member does not take the lock if another member has overwr
 test('while a member has old data that were set aside for a copy, a new cluster is created only on a bootstrap request', async () => {
   const own = listing()
   Object.assign(own.ha.copies, {
-    reportOldData: async () => own.problems.report('old_data_kept', { path: 'data.replaced', state: 'needed' }),
+    reportOldData: async () => own.problems.report('old_data_kept', { path: 'data.replaced', keptBecause: 'needed' }),
   })
   const other = listing().member('c', { role: 'uninitialized', problems: [{ code: 'old_data_kept', text: 'x' }] })
   for (const s of [own, other]) {

@@ -198,7 +198,7 @@ export class OldDataKeeper {
       if (answer === 'no') this.#aheadOfLeader.add(path)
     }
     const aheadPath = spared.find((path) => this.#aheadOfLeader.has(path))
-    const kept = aheadPath ? ({ path: aheadPath, state: 'ahead' } as const) : null
+    const kept = aheadPath ? ({ path: aheadPath, keptBecause: 'ahead' } as const) : null
     problems.report('old_data_kept', kept, (text) => log.warning(`This member keeps old data: ${text}`))
     await deleteReplacedData(dataDirectory.path, log, because, { ...deletion, only: deletable }).catch(
       (error: unknown) => log.error(`The old data could not be removed: ${errorText(error)}`),
@@ -273,7 +273,7 @@ export class OldDataKeeper {
     const { dataDirectory, problems, server } = this.#parts
     const old = (await oldDirectories(dataDirectory.path)).find(({ suffix }) => suffix.startsWith('.replaced'))
     if (!old) this.#oldDataWaitSince = null
-    const state = server.role === 'uninitialized' ? 'needed' : 'unproven'
-    problems.report('old_data_kept', old ? { path: old.path, state } : null)
+    const keptBecause = server.role === 'uninitialized' ? 'needed' : 'unproven'
+    problems.report('old_data_kept', old ? { path: old.path, keptBecause } : null)
   }
 }

@@ -78,18 +78,18 @@ export const REPLICATION = {
     },
   ),
   old_data_kept: reported(
-    { path: line, state: v.picklist(['ahead', 'needed', 'unproven']) },
+    { path: line, keptBecause: v.picklist(['ahead', 'needed', 'unproven']) },
     {
       meaning: 'The data from before a reinitialization remain.',
       remedy:
         'If no rows are missing, delete the named [directory](data-safety.md#whole-databases). The agent does so once the member streams, unless it may hold lost commits.',
-      say: ({ path, state }) => ({
+      say: ({ path, keptBecause }) => ({
         headline:
-          state === 'ahead'
+          keptBecause === 'ahead'
             ? `its data from before the last copy stay in ${path}, and may have commits that the present leader lacks`
             : `its data from before the last copy are still in ${path}`,
         advice:
-          state === 'needed'
+          keptBecause === 'needed'
             ? 'Keep them: the agent deletes them when they are no longer needed'
             : 'Delete them if the primary lacks no rows',
       }),
