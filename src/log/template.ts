@@ -14,7 +14,7 @@ export type Template =
   | { readonly kind: 'broken'; readonly reason: string }
 
 /** Matches `%%` or a conversion. The groups are the attribute, the flags, the width, the precision and the type. */
-const CONVERSION = /%(?:\((\w+)\)([-#0+ ]*)(\d*)(?:\.(\d+))?([diouxXeEfFgGcrsa])|(%))/g
+const CONVERSION = /%(?:\((\w+)\)([-#0+ ]*)([1-9]\d*)?(?:\.(\d+))?([diouxXeEfFgGcrsa])|(%))/g
 
 /** Reads a printf-style template. One without any `%(attr)` is broken (spec configuration.md 13.1). */
 export function parseTemplate(text: string, known: ReadonlySet<string>): Template {

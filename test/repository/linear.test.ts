@@ -3,9 +3,11 @@ import { test } from 'node:test'
 import { runInNewContext } from 'node:vm'
 import { parseBody } from '../../src/api/body.ts'
 import { printYaml } from '../../src/config/yaml/yaml-print.ts'
+import { integerValue } from '../../src/config/yaml/yaml-scalars.ts'
 import { messageOf } from '../../src/ctl/errors.ts'
 import { jsonValue } from '../../src/ctl/sql/values.ts'
 import { validUrls } from '../../src/dcs/etcd/members.ts'
+import { parseTemplate } from '../../src/log/template.ts'
 
 const LENGTH = 2 ** 22
 const LIMIT_MS = 60_000
@@ -18,6 +20,8 @@ const CASES: Readonly<Record<string, () => unknown>> = {
   'a PostgreSQL array of very many arrays': () => jsonValue(`{${many('{"\\""},')}{a}}`, 1009),
   'an error message with a very long run of spaces': () => messageOf(new Error(`a${many(' ')}b`)),
   'a YAML value with a very long run of spaces': () => printYaml({ a: `a:${many(' ')}b` }),
+  'a YAML integer with very many places in base 60': () => integerValue(`1${many(':1')}`),
+  'a log format with a very long run of zeros': () => parseTemplate(`%(a)${many('0')}!`, new Set(['a'])),
   'a URL with a very long run of slashes': () => validUrls([`http://x${many('/')}b`]),
 }
 

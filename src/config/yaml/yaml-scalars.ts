@@ -52,17 +52,22 @@ export function resolveScalar(text: string): Json {
   }
 }
 
+/** The time to convert a number in base 60 grows with the square of its length. */
+const BASE_60_PLACES_MAX = 100
+
 /**
  * Converts an integer in any of YAML's bases. It returns the decimal text if a double cannot hold the value, and undefined for a literal without
- * digits, such as `0b_`.
+ * digits, such as `0b_`, or with too many places in base 60.
  */
 export function integerValue(text: string): number | string | undefined {
   const digits = text.replaceAll('_', '')
   const negative = digits.startsWith('-')
   const body = digits.replace(/^[-+]/, '')
+  const places = body.split(':')
+  if (places.length > BASE_60_PLACES_MAX) return undefined
   let exact: bigint
   try {
-    if (body.includes(':')) exact = body.split(':').reduce((sum, part) => sum * 60n + BigInt(part), 0n)
+    if (places.length > 1) exact = places.reduce((sum, part) => sum * 60n + BigInt(part), 0n)
     else if (/^0[0-7]+$/.test(body)) exact = BigInt(`0o${body.slice(1)}`)
     else exact = BigInt(body)
   } catch {
