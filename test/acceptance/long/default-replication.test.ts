@@ -174,11 +174,11 @@ scene(
   async (site, t) => {
     const { cluster } = site
     await startUnconverted(cluster)
-    await until(
-      'n2 consents',
-      LIMIT_MS,
-      async () => (await stored(cluster, 'members/n2'))['sync_conversion'] === 'ready',
-    )
+    // Until it has measured its distance, n2 is tagged `nosync`, and a cluster with only such a standby is not converted.
+    await until('n2 consents, and knows that it is near', 2 * LIMIT_MS, async () => {
+      const key = await stored(cluster, 'members/n2')
+      return key['sync_conversion'] === 'ready' && key['tags'] === undefined
+    })
     const writer = await Writer.start(cluster)
     await cluster.member('n2').killHost()
     await allowConversion(cluster)

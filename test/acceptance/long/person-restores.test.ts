@@ -67,7 +67,10 @@ describe('a person restores', { skip: withoutPgBackRest(process.env['PGBIN']) },
   )
 
   told('the log and status say that the target of a restore by hand was not used', async () => {
-    for (const name of ['n2', 'n1']) await cluster.member(name).stop(LIMIT_MS)
+    // The standby streams until the primary has stopped. If it lacked a last record, it would wait for a manual failover.
+    cluster.member('n2').signalAgent('SIGKILL')
+    await cluster.member('n2').agentEnd()
+    await cluster.member('n1').stop(LIMIT_MS)
     const target = ['--type=time', `--target=${beforeDrop}`, '--target-action=promote']
     const restored = await onN1('pgbackrest', '--stanza=shop', '--delta', ...target, 'restore')
     assert.equal(restored.code, 0, restored.stderr)

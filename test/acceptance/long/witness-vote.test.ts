@@ -21,7 +21,7 @@ const replicasOf = (primary: Member): readonly Member[] => cluster.members.filte
 async function armedWithWitness(): Promise<Member> {
   const primary = await armedPrimary(cluster, LIMIT_MS)
   await until('doctor says that the witness votes', LIMIT_MS, async () =>
-    /voters: n\d, n\d, n\d and the witness at/.test((await ctl(cluster, ['doctor'])).stdout.replace(/\s+/g, ' ')),
+    /replicas: n\d, n\d, n\d and the witness at/.test((await ctl(cluster, ['doctor'])).stdout.replace(/\s+/g, ' ')),
   )
   return primary
 }
