@@ -134,6 +134,8 @@ class Site {
     return { timeline: timeline(1), start, stopLsn: lsn(start.lsn + 200) }
   }
 
+  isArchivingUnnoticed = false
+
   member(more: Partial<BackupFacts> = {}, mark: CopyMark | null = null) {
     const facts = {
       scope: 'orders',
@@ -162,6 +164,7 @@ class Site {
       recordWriterRefusal: async () => {},
       reader: { read: (...args) => new ArchiveReader().read(...args), lastCommit: async () => null },
       archiveWal: async () => null,
+      isArchivingOn: async () => facts.archiving !== null || this.isArchivingUnnoticed,
       awaitCheckpoint: () => this.checkpoint,
       test: async (_tool, { label }) => {
         this.tests += 1
@@ -396,6 +399,15 @@ test('no backup begins before archive_mode is in effect, and the first one right
   await site.cycle(leader, 1000)
   await site.finish()
   assert.deepEqual([site.begun, codes(leader)], [['stanza', 'full'], []])
+})
+
+test('a leader that was promoted since its last observation does not report that archiving is off', async () => {
+  const site = new Site()
+  site.isArchivingUnnoticed = true
+  const leader = site.member({ archiving: null })
+  await site.cycle(leader)
+  await site.finish()
+  assert.deepEqual([site.begun, codes(leader)], [['full'], []])
 })
 
 test('a backup that fails its restore test is replaced and the new one is tested, but after two failures in a row only a problem is reported', async () => {

@@ -58,6 +58,8 @@ export interface SchedulerParts extends OpenerParts {
   readonly reader: Pick<ArchiveReader, 'read' | 'lastCommit'>
   /** @returns the reason why the WAL written so far is not in the archive, or `null` if it is */
   readonly archiveWal: (signal: AbortSignal) => Promise<string | null>
+  /** Asks the server. Just after a promotion, the fact `archiving` is still that of a standby. */
+  readonly isArchivingOn: (signal: AbortSignal) => Promise<boolean>
   /** Waits for the first checkpoint after a promotion: until then pg_control has the old timeline, and pgBackRest refuses a backup. */
   readonly awaitCheckpoint: (signal: AbortSignal) => Promise<unknown>
   readonly test: (
@@ -382,7 +384,7 @@ export class BackupScheduler implements BackupApi {
   async #backUp(run: Run, repository: Repository, type: BackupType): Promise<'ended' | 'elsewhere'> {
     const { facts, tool, signal } = run
     const { log } = this.#parts
-    if (facts.leads && this.#parts.facts().archiving === null) {
+    if (facts.leads && this.#parts.facts().archiving === null && !(await this.#parts.isArchivingOn(signal))) {
       this.#reportFailure('look', NOT_ARCHIVING)
       return 'ended'
     }

@@ -71,6 +71,10 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
       testRestore({ tool, backup, goal, source, binDir: config().postgresql.binDir, clock, onProgress }, signal),
     // The first checkpoint after the promotion is enough, once it is done and announced.
     awaitCheckpoint: async (signal) => memory.checkpoint?.state === 'announced' || sql.checkpoint(signal),
+    isArchivingOn: async (signal) => {
+      const seen = await sql.observeNow(signal)
+      return seen.kind === 'observed' && seen.observation.archiver?.isOn === true
+    },
     archiveWal: (signal) => server.ports.sql.archiveWal(signal),
   })
 }
