@@ -6,7 +6,8 @@ const PAGE_HEADER_BYTES = 24
 export const SEGMENT_HEADER_BYTES = 40
 const ALIGNMENT_BYTES = 8
 
-const RECORD = /^rmgr: (\S+) +len \(rec\/tot\): +\d+\/ *(\d+), tx: +(\d+), lsn: (\S+), prev (\S+),.*? desc: (.*)$/s
+const RECORD =
+  /^rmgr: (\S+) +len \(rec\/tot\): +\d+\/ *(\d+), tx: +(\d+), lsn: ([^\s,]+), prev ([^\s,]+),.*? desc: (.*)$/s
 const TRANSACTION_END = /^(?:COMMIT|ABORT)(?:_PREPARED \d+:)? (\S+) ([\d:]{8}\.\d{3})/
 
 export interface WalRecord {

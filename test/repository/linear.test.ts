@@ -8,6 +8,7 @@ import { messageOf } from '../../src/ctl/errors.ts'
 import { jsonValue } from '../../src/ctl/sql/values.ts'
 import { validUrls } from '../../src/dcs/etcd/members.ts'
 import { parseTemplate } from '../../src/log/template.ts'
+import { parseWalRecord } from '../../src/pg-tools/wal-record.ts'
 
 const LENGTH = 2 ** 22
 const LIMIT_MS = 60_000
@@ -22,6 +23,8 @@ const CASES: Readonly<Record<string, () => unknown>> = {
   'a YAML value with a very long run of spaces': () => printYaml({ a: `a:${many(' ')}b` }),
   'a YAML integer with very many places in base 60': () => integerValue(`1${many(':1')}`),
   'a log format with a very long run of zeros': () => parseTemplate(`%(a)${many('0')}!`, new Set(['a'])),
+  'a line of pg_waldump with very many commas': () =>
+    parseWalRecord(`rmgr: XLOG len (rec/tot): 1/ 1, tx: 0, lsn: 0/1, prev 0/1${many(',=')}`),
   'a URL with a very long run of slashes': () => validUrls([`http://x${many('/')}b`]),
 }
 

@@ -41,7 +41,7 @@ export function strictModeText(settings: ClusterSettings, suspends: boolean): st
   if (settings.isStrictModeSuspended || (suspends && isStrict(settings)))
     return 'synchronous_mode_strict is suspended: commits have only one copy until a standby streams. Then it is in force again.\n'
   return isStrict(settings)
-    ? `synchronous_mode_strict stays in force: commits wait until a standby streams, which may have to be reinitialized first. With ${SUSPEND_FLAG} they do not wait, and have only one copy.\n`
+    ? `synchronous_mode_strict stays in force: commits wait until a standby streams, which may first need a reinit. With ${SUSPEND_FLAG} they do not wait, and have only one copy.\n`
     : ''
 }
 
