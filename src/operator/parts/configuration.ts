@@ -8,7 +8,7 @@ import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { goodItems, read } from '../../cluster/text/schema.ts'
-import { VERSION } from '../../cluster/version.ts'
+import { FIRST_WITH_DEFAULT_QUORUM } from '../../cluster/version.ts'
 import { isState, withoutState } from '../../config/stored-state.ts'
 import { asMap } from '../core/kinds/field.ts'
 import type { Texts } from '../core/kinds/parts.ts'
@@ -107,9 +107,7 @@ export async function reconcileDynamicConfig(
     })
   const changedMs = Number(recorded(CHANGED_ANNOTATION))
   const recordedSize = Number(recorded(SIZE_ANNOTATION)) || null
-  const areAgentsCurrent = !pods.some(({ agentVersion }) =>
-    isVersionBelow(agentVersion, VERSION.split('.').map(Number)),
-  )
+  const areAgentsCurrent = !pods.some(({ agentVersion }) => isVersionBelow(agentVersion, FIRST_WITH_DEFAULT_QUORUM))
   const sizeFacts = { ...facts, instances: manifest.spec.instances, areAgentsCurrent, recorded: recordedSize }
   const { patch: fitted, size, isGrowing } = followSize(sizeFacts)
   // The size is recorded after its patch, so that an operator which is killed in between repeats the patch. A value that is no longer the manifest's

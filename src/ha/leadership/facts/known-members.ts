@@ -6,7 +6,7 @@ import { isVersionBelow, type Member, mayBePromoted } from '../../../cluster/key
 import { isSyncMember } from '../../../cluster/keys/sync-state.ts'
 import { isNofailover } from '../../../cluster/keys/tags.ts'
 import { failsafeMembers } from '../../../cluster/keys/view.ts'
-import { VERSION } from '../../../cluster/version.ts'
+import { FIRST_WITH_DEFAULT_QUORUM } from '../../../cluster/version.ts'
 import type { PeerAddress } from '../../../ports/peers.ts'
 import { type ClusterFacts, isQuorumActive, isSyncActive, type OwnFacts } from './facts.ts'
 
@@ -76,7 +76,7 @@ export function successorCandidates(
   // votes. A switchover does so only for a named candidate, and not for an older agent, which may stand back.
   const isByVotes = ({ data }: Member): boolean =>
     isQuorumActive(question) &&
-    (!request || (request.candidate !== null && !isVersionBelow(data.agentVersion, VERSION.split('.').map(Number))))
+    (!request || (request.candidate !== null && !isVersionBelow(data.agentVersion, FIRST_WITH_DEFAULT_QUORUM)))
   const needsSyncKey = isSyncActive(question) && request?.leader !== null
   return view.members
     .filter((member) => member.name !== name && mayBePromoted(member))
