@@ -20,6 +20,7 @@ import { Storage } from '../../src/raft/storage/storage.ts'
 import { inPlaceRecordOf } from '../../src/upgrade/core/in-place/record.ts'
 import { parseUpgradeRecord } from '../../src/upgrade/core/record.ts'
 import { PREVIOUS_RELEASE } from '../harness/checkouts.ts'
+import { assertRecordsOpen } from '../stored/records.ts'
 import { SAMPLES } from '../stored/samples.ts'
 import { LogBook } from '../support/real.ts'
 
@@ -102,6 +103,9 @@ for (const sample of SAMPLES) {
       assertHasAll(await new UnfinishedWorkMarker(join(folder, 'data'), []).read(), work)
     }
   })
+
+  test(`${release}: the optional fields of the DCS keys, the leases, and the files that protect replaced data`, (t) =>
+    assertRecordsOpen(sample, sample.copy(t)))
 
   const { upgrades } = readBack
   if (upgrades)
