@@ -8,13 +8,12 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { parse } from 'yaml'
 import { freshClone, sh } from '../../harness/checkouts.ts'
-import { until } from '../../harness/wait.ts'
 import { CompanyCa } from '../../support/company-ca.ts'
 import { stepOf } from '../documents.ts'
 import { type DebianHost, debian, Hosts, type Outcome } from '../hosts.ts'
 import { throwawayKey } from '../signed-repository.ts'
 import { ANSIBLE, prepareAnsible, serveRepository, typeAt } from './control-node.ts'
-import { HEAL_MS, QUICK_START, settled } from './quick-hosts.ts'
+import { patiently, QUICK_START, settled } from './quick-hosts.ts'
 
 const { MATRIARCH_BARE_DEBIAN: archive = '' } = process.env
 const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13', db4: '192.0.2.14', app1: '192.0.2.21' }
@@ -241,7 +240,7 @@ async function switchOverUnderWrites(members: number, options = ''): Promise<voi
   const writer = host('app1').tryTo(`rm -f stop; ${PSQL.replace('psql', `${inserts} | psql`)}`, `${password()}\n`)
   const moreRows = async (): Promise<void> => {
     const count = await ask('SELECT count(*) FROM orders')
-    await until('the client writes', HEAL_MS, async () => (await ask('SELECT count(*) FROM orders')) !== count)
+    await patiently('the client writes', async () => (await ask('SELECT count(*) FROM orders')) !== count)
   }
   await moreRows()
   await host('db1').do(`matriarchctl switchover --force ${options}`)
@@ -261,11 +260,11 @@ story("status, why and a drill work on the application's host, which has no secr
   const app = host('app1')
   const [commands = ''] = stepOf('docs/routing.md', "## `status`, `why` and `drill` on the application's host")
   const [status = '', why = '', drill = ''] = commands.split('\n')
-  await until('status has nothing to report', HEAL_MS, async () => (await app.tryTo(status)).status === 0)
+  await patiently('status has nothing to report', async () => (await app.tryTo(status)).status === 0)
   assert.match(await app.do(status), /^orders: WRITABLE/)
   assert.match(await app.do(why), /switchover/i)
   const drilled = app.tryTo(`read -r PGPASSWORD; export PGPASSWORD; ${drill} > said 2>&1`, `${password()}\ny\n`)
-  const asked = await until('the drill asks for the switchover', HEAL_MS, async () => {
+  const asked = await patiently('the drill asks for the switchover', async () => {
     return /on a member: (matriarchctl .*)/.exec(await app.do('cat said'))?.[1]
   })
   assert.equal((await app.tryTo(asked)).status, 1)

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { RESOURCES } from '../../aws/template.ts'
-import { sleep, until } from '../../harness/wait.ts'
 import { S3_KEYS, withoutS3 } from '../../support/s3.ts'
 import { stepOf } from '../documents.ts'
 import { type DebianHost, debian, Hosts } from '../hosts.ts'
 import { Account, addressOf, PASSWORD } from './aws-account.ts'
+import { patiently } from './quick-hosts.ts'
 
 const { MATRIARCH_DEBIAN: archive = '' } = process.env
 const PAGE = 'examples/aws/README.md'
@@ -25,13 +25,7 @@ after(async () => {
   if (typeof booted !== 'string') await booted.close()
 })
 
-/** Polls slowly, because each probe starts programs that compete with the members for the CPU. */
-function eventually<T>(what: string, probe: () => Promise<T>): Promise<T> {
-  return until(what, WAIT_MS, async () => {
-    await sleep(2000)
-    return probe()
-  })
-}
+const eventually = <T>(what: string, probe: () => Promise<T>): Promise<T> => patiently(what, probe, WAIT_MS)
 
 function shows(host: DebianHost, script: string, wanted: RegExp): Promise<string> {
   return eventually(`${script} on ${host.name} shows ${wanted}`, async () => {

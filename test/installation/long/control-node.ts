@@ -14,7 +14,7 @@ const COMMAND_MS = 900_000
 function prepareControlNode(home: string, venv: string): void {
   mkdirSync(join(home, 'bin'), { recursive: true })
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(home, 'id')])
-  const options = `-F /dev/null -i ${home}/id -o UserKnownHostsFile=${home}/known -o StrictHostKeyChecking=accept-new -o LogLevel=error -o ControlPersist=10s`
+  const options = `-F /dev/null -i ${home}/id -o UserKnownHostsFile=${home}/known -o StrictHostKeyChecking=accept-new -o LogLevel=error`
   for (const name of ['ssh', 'sftp'])
     writeFileSync(join(home, 'bin', name), `#!/bin/sh\nexec /usr/bin/${name} ${options} "$@"\n`, { mode: 0o755 })
   const playbook = `#!/bin/sh\nexec ${venv}/bin/python3 ${venv}/bin/ansible-playbook "$@"\n`
@@ -48,7 +48,9 @@ export async function serveRepository(home: string, server: DebianHost): Promise
 
 export function typeAt(host: DebianHost, home: string, command: string): Promise<Outcome> {
   const settings = `HOME=${home} PATH=${home}/bin:$PATH LANG=C.UTF-8 ANSIBLE_VERBOSITY=3 ANSIBLE_DIFF_ALWAYS=1 ANSIBLE_TIMEOUT=60`
+  // Ansible's default has -C, and compressing each copy of the package costs seconds.
+  const ssh = "ANSIBLE_SSH_ARGS='-o ControlMaster=auto -o ControlPersist=30s'"
   // Ansible refuses the non-blocking pipes of Node.js.
-  const script = `cd ${home}; export ${settings}; (${command}) < /dev/null > output 2>&1; status=$?; cat output; exit $status`
+  const script = `cd ${home}; export ${settings} ${ssh}; (${command}) < /dev/null > output 2>&1; status=$?; cat output; exit $status`
   return host.tryInNetwork(script, COMMAND_MS)
 }

@@ -1,15 +1,23 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
-import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import type { DebianHost, Hosts } from '../hosts.ts'
-import { changeMembers, copy, HEAL_MS, hostsWithPackage, QUICK_START, settled, start } from './quick-hosts.ts'
+import {
+  changeMembers,
+  copy,
+  hostsWithPackage,
+  PLAIN_PSQL,
+  patiently,
+  QUICK_START,
+  settled,
+  start,
+} from './quick-hosts.ts'
 import { install, setUpRouter } from './router-host.ts'
 
 const HOSTS = 'docs/operations.md'
 const SECURITY = 'docs/security.md'
 const SERVERS = Object.fromEntries([1, 2, 3, 4, 5, 6].map((n) => [`db${n}`, `192.0.2.1${n}`]))
-const THROUGH_ROUTER = 'psql "host=127.0.0.1 port=6432 user=shop dbname=postgres" -XAt -v ON_ERROR_STOP=1'
+const THROUGH_ROUTER = `${PLAIN_PSQL} "host=127.0.0.1 port=6432 user=shop dbname=postgres" -XAt -v ON_ERROR_STOP=1`
 
 let hosts: Hosts | string = 'they have not booted'
 const named = (name: string) => (hosts as Hosts).get(name)
@@ -39,7 +47,7 @@ function step(title: string, act: (t: TestContext) => Promise<void>): void {
     const app = named('app')
     await act(t)
     const written = await count('acknowledged')
-    await until('clients go on writing', HEAL_MS, async () => (await count('acknowledged')) > written + 3)
+    await patiently('clients go on writing', async () => (await count('acknowledged')) > written + 3)
     assert.equal(await app.do('cat failed writer.log'), '')
     const ids = (await app.do('cat acknowledged')).trim().split('\n')
     const found = await app.do(THROUGH_ROUTER, `SELECT count(*) FROM ledger WHERE id IN (${ids.join()})`)
@@ -51,7 +59,7 @@ function step(title: string, act: (t: TestContext) => Promise<void>): void {
 async function switchOver(at: DebianHost): Promise<void> {
   const leader = await settled(at, 3)
   await at.do('matriarchctl switchover --force')
-  await until('another member leads', HEAL_MS, async () => (await settled(at, 3)) !== leader)
+  await patiently('another member leads', async () => (await settled(at, 3)) !== leader)
 }
 
 step(
@@ -86,7 +94,7 @@ step(
   async () => {
     const app = named('app')
     await app.do('systemctl restart matriarch-router')
-    await until('it leads clients', HEAL_MS, async () => {
+    await patiently('it leads clients', async () => {
       const since = '_SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID matriarch-router)'
       return /clients go to db/.test(await app.do(`journalctl ${since}`))
     })
@@ -101,7 +109,7 @@ step('the certificate authority is rotated without a restart of an agent or of P
   const running = await processes()
   const [rotate = ''] = stepOf(SECURITY, '## Rotate the CA')
   assert.match((await host(6).tryTo(rotate, 'n\n')).output, /still use their old certificates/)
-  await until('status shows the unfinished rotation', HEAL_MS, async () => {
+  await patiently('status shows the unfinished rotation', async () => {
     return /rotate-ca is unfinished/.test((await host(6).tryTo('matriarchctl status')).output)
   })
   await trust('orders-new/old-and-new-ca.crt')
@@ -123,7 +131,7 @@ step(
     const [old, [oldNumber]] = [await installed(), await versions()]
     for (const n of [4, 5, 6]) await install(host(n), /^(postgresql|libpq)/)
     if ((await installed()) === old) return t.skip(`Debian has no newer PostgreSQL than ${old}`)
-    await until('all three are pending', HEAL_MS, async () => {
+    await patiently('all three are pending', async () => {
       return (await host(4).do('matriarchctl list')).match(/\| \* /g)?.length === 3
     })
     await host(4).do(stepOf('docs/operations.md', '## Minor updates of PostgreSQL')[0] ?? '', 'y\n')
@@ -133,5 +141,5 @@ step(
 )
 
 step('after all these changes, matriarchctl status reports no problem and exits with 0', async () => {
-  await until('status exits with 0', HEAL_MS, async () => (await host(4).tryTo('matriarchctl status')).status === 0)
+  await patiently('status exits with 0', async () => (await host(4).tryTo('matriarchctl status')).status === 0)
 })

@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { until } from '../../harness/wait.ts'
 import { CLUSTER, type PlaybookLab } from './playbook-lab.ts'
-import { HEAL_MS } from './quick-hosts.ts'
+import { patiently } from './quick-hosts.ts'
 
 export const ANALYST = `{{ an "analyst's" $password }} \\ é`
 export const REPORTING = { ansible_host: '192.0.2.14', matriarch_reporting: true }
@@ -40,7 +39,7 @@ export async function addRole(lab: PlaybookLab): Promise<void> {
   await lab.succeed(CLUSTER)
   const sql = "SELECT pg_has_role('pg_read_all_stats', 'USAGE')"
   assert.equal(await ask(lab, `${ROUTER} user=analyst dbname=shop`, ANALYST, sql), 't')
-  await until('the access rule holds', HEAL_MS, async () =>
+  await patiently('the access rule holds', async () =>
     /rejects connection/.test(await ask(lab, 'host=192.0.2.11 user=analyst dbname=template1', ANALYST, sql)),
   )
 }
@@ -63,7 +62,7 @@ export async function assertReporting(lab: PlaybookLab): Promise<void> {
   assert.match(config, /^synchronous_mode_strict: true\nsynchronous_node_count: 1$/m)
   const sender = "SELECT state, sync_state FROM pg_stat_replication WHERE application_name = 'db4'"
   assert.equal(await leader.do(`cd /; runuser -u postgres -- psql -XAtc "${sender}"`), 'streaming|async\n')
-  const armed = await until('fast failover is active with two voters', HEAL_MS, async () => {
+  const armed = await patiently('fast failover is active with two voters', async () => {
     const lines = await leader.do("journalctl -u matriarch -o cat | grep 'Fast failover is' | tail -n 1")
     return /is active.*db\d.*db\d/.test(lines) && lines
   })
@@ -72,7 +71,7 @@ export async function assertReporting(lab: PlaybookLab): Promise<void> {
     const { output } = await leader.tryTo(`matriarchctl ${command}`)
     assert.doesNotMatch(output, /^\W*(warning|error|fail).*db4/im, output)
   }
-  await until('status is content', HEAL_MS, async () => (await leader.tryTo('matriarchctl status')).status === 0)
+  await patiently('status is content', async () => (await leader.tryTo('matriarchctl status')).status === 0)
 }
 
 /** The run changes nothing, and so leaves a DBA's own edits alone. */

@@ -1,5 +1,4 @@
-import { readFileSync } from 'node:fs'
-import { until } from '../../harness/wait.ts'
+import { sleep, until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import { type DebianHost, debian, Hosts } from '../hosts.ts'
 
@@ -7,17 +6,37 @@ const { MATRIARCH_DEBIAN: archive = '', MATRIARCH_DEB: deb = '' } = process.env
 
 export const QUICK_START = 'docs/quick-start.md'
 export const HEAL_MS = 240_000
+const PAUSE_MS = 700
+/** This bypasses Debian's wrapper, which costs more CPU than a query. */
+export const PLAIN_PSQL = '/usr/lib/postgresql/15/bin/psql'
 
-/** Hosts with the package, as step 2 of the quick start leaves them. @returns the reason as a string if there are none */
-export async function hostsWithPackage(addresses: Readonly<Record<string, string>>): Promise<Hosts | string> {
+/** Waits for a probe that starts programs. It pauses between the probes, which would otherwise take a third of a CPU from the cluster. */
+export function patiently<T>(
+  what: string,
+  probe: () => Promise<T | null | undefined | false>,
+  limitMs = HEAL_MS,
+): Promise<T> {
+  let probes = 0
+  return until(what, limitMs, async () => {
+    if (probes++ > 0) await sleep(PAUSE_MS)
+    return probe()
+  })
+}
+
+/**
+ * Hosts as step 2 of the quick start leaves them. The package is installed once, in the file system that they share.
+ * @param more a script that changes that file system, whose path is `$1`
+ * @returns the reason as a string if there are none
+ */
+export async function hostsWithPackage(
+  addresses: Readonly<Record<string, string>>,
+  more = 'true',
+): Promise<Hosts | string> {
   if (archive === '') return './check --only installation makes the packages'
-  const hosts = await Hosts.boot(debian(archive), addresses)
-  if (typeof hosts === 'string') return hosts
-  for (const one of hosts.all) {
-    await one.do('cat > matriarch_0_amd64.deb', readFileSync(deb))
-    for (const script of stepOf(QUICK_START, '2. Install')) await one.do(script)
-  }
-  return hosts
+  const kind = debian(archive)
+  const install = `chroot "$1" sh -c 'dpkg -i new.deb && rm new.deb && systemctl disable postgresql' 2>&1`
+  const prepare = [kind.prepare, `cp '${deb}' "$1"/new.deb`, install, more].join(' && ')
+  return Hosts.boot({ ...kind, prepare }, addresses)
 }
 
 export async function copy(from: DebianHost, to: DebianHost, path: string): Promise<void> {
@@ -34,7 +53,7 @@ export async function start(from: DebianHost, host: DebianHost, directory: strin
 
 /** Waits until `matriarchctl list` shows a leader, and all other members as streaming quorum standbys. @returns the leader's name */
 export function settled(at: DebianHost, members: number): Promise<string> {
-  return until(`one leads and ${members - 1} vote`, HEAL_MS, async () => {
+  return patiently(`one leads and ${members - 1} vote`, async () => {
     const { output } = await at.tryTo('matriarchctl list')
     const isComplete = output.match(/Quorum Standby +\| streaming/g)?.length === members - 1
     return isComplete && /\| (\w+) .*Leader +\| running/.exec(output)?.[1]
@@ -43,7 +62,7 @@ export function settled(at: DebianHost, members: number): Promise<string> {
 
 /** Runs a `matriarchctl member` command. It is retried until the Raft group has noticed a stopped agent, which takes some seconds. */
 export async function changeMembers(at: DebianHost, command: string): Promise<void> {
-  await until(command, HEAL_MS, async () => {
+  await patiently(command, async () => {
     const { status, output } = await at.tryTo(`${command.trim()} --force`)
     if (status !== 0 && !/runs, and would join again/.test(output)) throw new Error(output)
     return status === 0

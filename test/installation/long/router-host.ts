@@ -1,10 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'yaml'
-import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import type { DebianHost } from '../hosts.ts'
-import { HEAL_MS } from './quick-hosts.ts'
+import { patiently } from './quick-hosts.ts'
 
 const { MATRIARCH_LATER_DEBS: debs = '' } = process.env
 export const ROUTING = 'docs/routing.md'
@@ -27,14 +26,14 @@ export async function setUpRouter(app: DebianHost, primary: DebianHost): Promise
     file.replace('password: secret', () => password),
   )
   await app.do(stepOf(ROUTING, '2. Start the router')[0] ?? '')
-  await until('the router has written its file', HEAL_MS, async () => {
+  await patiently('the router has written its file', async () => {
     return (await app.tryTo('test -e /etc/pgbouncer/matriarch/orders.ini')).status === 0
   })
   const [print = '', secrets = ''] = stepOf(ROUTING, '3. Change')
   await app.do('cat > /etc/pgbouncer/pgbouncer.ini', await app.do(print))
   await app.do('cat > /etc/pgbouncer/userlist.txt', await primary.do(`cd /; ${secrets}`))
   await app.do('systemctl restart pgbouncer')
-  await until('the router has no objection', HEAL_MS, async () => {
+  await patiently('the router has no objection', async () => {
     return (await app.tryTo(stepOf(ROUTING, '4. Check')[0] ?? '')).status === 0
   })
 }

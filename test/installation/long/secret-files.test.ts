@@ -7,10 +7,9 @@ import { after, before, test } from 'node:test'
 import { parse, stringify } from 'yaml'
 import { isObject, type JsonObject } from '../../../src/cluster/text/json.ts'
 import { mergePatch } from '../../../src/config/merge.ts'
-import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import type { DebianHost, Hosts } from '../hosts.ts'
-import { copy, HEAL_MS, hostsWithPackage, QUICK_START, settled, start } from './quick-hosts.ts'
+import { copy, hostsWithPackage, PLAIN_PSQL, patiently, QUICK_START, settled, start } from './quick-hosts.ts'
 import { install } from './router-host.ts'
 
 const SECURITY = 'docs/security.md'
@@ -21,7 +20,7 @@ const LINE_ENDS: Readonly<Record<string, string>> = { db2: '\n', db3: '\r\n' }
 const ROLES = ['postgres', 'replicator', 'rewind_user']
 const LOGINS = [...ROLES, 'admin', 'router']
 const PSQL = 'cd /; sudo -u postgres psql -XAt -v ON_ERROR_STOP=1'
-const AS_APPLICATION = 'PGPASSWORD=shop psql "host=127.0.0.1 port=6432 user=shop dbname=shop" -XAtq -v ON_ERROR_STOP=1'
+const AS_APPLICATION = `PGPASSWORD=shop ${PLAIN_PSQL} "host=127.0.0.1 port=6432 user=shop dbname=shop" -XAtq -v ON_ERROR_STOP=1`
 /** Keeps the arguments and the environment of all processes, twice a second. */
 const SAMPLER = 'while :; do cat /proc/[0-9]*/{cmdline,environ} 2> /dev/null; sleep 0.5; done > /run/processes'
 
@@ -89,13 +88,13 @@ const acknowledged = async (): Promise<readonly string[]> => (await app().do('ca
 
 async function commits(): Promise<void> {
   const { length } = await acknowledged()
-  await until('the application commits', HEAL_MS, async () => (await acknowledged()).length > length + 3)
+  await patiently('the application commits', async () => (await acknowledged()).length > length + 3)
 }
 
 /** Waits until the members accept each other and the router, and the guard has logged in at both standbys. */
 async function assertUnharmed(): Promise<void> {
   const leader = await primary()
-  await until('fast failover is active', HEAL_MS, async () => {
+  await patiently('fast failover is active', async () => {
     assert.match((await leader.tryTo('matriarchctl status')).output, /fast\s+failover\s+is\s+active/)
     return (await leader.do('pgrep -xc psql')) === '2\n'
   })
@@ -148,7 +147,7 @@ async function restartInPause(change: () => Promise<unknown>): Promise<void> {
   await db1.do(inText('matriarchctl pause --wait'))
   await change()
   await onServers(inText('systemctl restart matriarch'))
-  await until('list shows the members', HEAL_MS, async () => {
+  await patiently('list shows the members', async () => {
     return (await db1.tryTo('matriarchctl list')).output.match(/running|streaming/g)?.length === 3
   })
   await db1.do(inText('matriarchctl resume --wait'))
@@ -167,9 +166,7 @@ async function assertRolesChanged(): Promise<void> {
 /** A router that the members refuse cannot hold its clients, and `--gentle` then refuses too. */
 async function assertRouterHolds(): Promise<void> {
   const old = await primary()
-  await until('a switchover with the router', HEAL_MS, () =>
-    old.do('matriarchctl --strict switchover --gentle --force'),
-  )
+  await patiently('a switchover with the router', () => old.do('matriarchctl --strict switchover --gentle --force'))
   await assertUnharmed()
   assert.notEqual((await primary()).name, old.name)
 }
@@ -186,7 +183,7 @@ story('a running cluster moves its passwords into files, and the application see
   await onServers(inText('systemctl reload matriarch'))
   await app().do(inText('systemctl reload matriarch-router'))
   for (const one of servers())
-    await until('the standby has its new password file', HEAL_MS, async () => {
+    await patiently('the standby has its new password file', async () => {
       const sql = "SELECT NOT pg_is_in_recovery() OR current_setting('primary_conninfo') ~ '/run/postgresql/pgpass'"
       return (await one.do(PSQL, sql)) === 't\n'
     })
@@ -203,7 +200,7 @@ story('a reload with an empty or missing file names the key and the path, and th
   ] as const
   for (const [host, unit, name, instead, error] of cases) {
     await host.do(`cd /run/secrets; mv ${name} kept; ${instead} ${name}; systemctl reload ${unit}`)
-    await until('the log has the error', HEAL_MS, async () => error.test(await host.do(`journalctl -u ${unit}`)))
+    await patiently('the log has the error', async () => error.test(await host.do(`journalctl -u ${unit}`)))
     await host.do(`cd /run/secrets; mv kept ${name}`)
   }
   await assertRouterHolds()
@@ -230,7 +227,7 @@ story('a failover works afterwards, the old primary rejoins, and no acknowledged
   const old = await primary()
   const [other = old] = servers().filter((one) => one !== old)
   await old.do('ip link set eth0 down')
-  await until('another member leads', HEAL_MS, async () => {
+  await patiently('another member leads', async () => {
     const [, leader = old.name] = /\| (\w+) .*Leader +\| running/.exec(await other.do('matriarchctl list')) ?? []
     return leader !== old.name
   })

@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
-import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import type { DebianHost, Hosts } from '../hosts.ts'
-import { copy, HEAL_MS, hostsWithPackage, QUICK_START, settled, start } from './quick-hosts.ts'
+import { copy, hostsWithPackage, patiently, QUICK_START, settled, start } from './quick-hosts.ts'
 import { ROUTING, setUpRouter } from './router-host.ts'
 
 const SERVERS: Readonly<Record<string, string>> = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' }
@@ -49,7 +48,7 @@ example(
     const { status, output } = await app.tryTo(stepOf(ROUTING, '4. Check')[0] ?? '')
     assert.equal(status, 1)
     assert.match(output, hint)
-    await until('the log has the hint', HEAL_MS, async () => hint.test(await app.do('journalctl -u matriarch-router')))
+    await patiently('the log has the hint', async () => hint.test(await app.do('journalctl -u matriarch-router')))
   },
 )
 

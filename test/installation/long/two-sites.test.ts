@@ -1,10 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { after, test } from 'node:test'
 import { parse, stringify } from 'yaml'
-import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import type { DebianHost, Hosts } from '../hosts.ts'
-import { copy, HEAL_MS, hostsWithPackage, QUICK_START, settled, start } from './quick-hosts.ts'
+import { copy, hostsWithPackage, patiently, QUICK_START, settled, start } from './quick-hosts.ts'
 
 const PAGE = 'docs/topologies.md'
 const EAST = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' }
@@ -28,14 +27,14 @@ function withOtherSite(dynamic: Dynamic): Dynamic {
 
 async function haveRows(site: readonly DebianHost[], ids: string): Promise<void> {
   for (const host of site)
-    await until(`${host.name} has the rows ${ids}`, HEAL_MS, async () => {
+    await patiently(`${host.name} has the rows ${ids}`, async () => {
       const { output } = await host.tryTo(PSQL, "SELECT string_agg(id::text, ',' ORDER BY id) FROM ledger")
       return output.trim() === ids
     })
 }
 
 async function isStandbyCluster(at: DebianHost): Promise<void> {
-  await until('a standby leader and two replicas stream', HEAL_MS, async () => {
+  await patiently('a standby leader and two replicas stream', async () => {
     const { output } = await at.tryTo('matriarchctl list')
     return /Standby Leader/.test(output) && output.match(/streaming/g)?.length === 3
   })
@@ -77,7 +76,7 @@ async function loseASite(hosts: Hosts): Promise<void> {
   await hosts.get(await settled(west1, 3)).do(PSQL, 'INSERT INTO ledger VALUES (3)')
 
   await Promise.all(east.map((host) => host.do(`set -e; ${routes('delete')}; systemctl start matriarch`)))
-  await until('the east stays closed', HEAL_MS, async () =>
+  await patiently('the east stays closed', async () =>
     /stays\s+closed/.test((await db1.tryTo('matriarchctl status')).output),
   )
   await db1.do(step('2. Make the east'))

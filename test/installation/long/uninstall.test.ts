@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { STRICT_PLACEHOLDER } from '../../../src/cluster/connections/standby-names.ts'
-import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import type { DebianHost, Hosts } from '../hosts.ts'
 import { inText } from './life/manual.ts'
-import { HEAL_MS, hostsWithPackage, QUICK_START, settled, start } from './quick-hosts.ts'
+import { hostsWithPackage, patiently, QUICK_START, settled, start } from './quick-hosts.ts'
 import { install } from './router-host.ts'
 
 const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' }
@@ -43,7 +42,7 @@ async function clusterWithBackups(hosts: Hosts): Promise<DebianHost> {
 async function addLogicalSlot(hosts: Hosts, primary: DebianHost): Promise<void> {
   await primary.do('matriarchctl edit-config --force -p wal_level=logical')
   for (const host of hosts.all)
-    await until(`${host.name} can decode`, HEAL_MS, async () => {
+    await patiently(`${host.name} can decode`, async () => {
       await host.do(`matriarchctl restart orders ${host.name} --force --pending`)
       return (await sql(host, 'SHOW wal_level')) === 'logical'
     })
@@ -51,7 +50,7 @@ async function addLogicalSlot(hosts: Hosts, primary: DebianHost): Promise<void> 
     "matriarchctl edit-config --force -s 'slots.cdc={type: logical, database: postgres, plugin: pgoutput}'",
   )
   for (const host of hosts.all)
-    await until(`${host.name} has the slot`, HEAL_MS, async () => (await sql(host, LOGICAL_SLOTS)) === 'cdc')
+    await patiently(`${host.name} has the slot`, async () => (await sql(host, LOGICAL_SLOTS)) === 'cdc')
   assert.equal(await settled(primary, 3), primary.name)
 }
 
@@ -70,25 +69,24 @@ async function tell(hosts: Hosts): Promise<void> {
 
   for (const host of all) await host.do(REBOOT)
   for (const host of all) await host.do('systemctl is-active postgresql-orders')
-  await until('both replicas stream over TLS, and confirm commits', HEAL_MS, async () => {
+  await patiently('both replicas stream over TLS, and confirm commits', async () => {
     const senders = "pg_stat_replication JOIN pg_stat_ssl USING (pid) WHERE ssl AND sync_state = 'quorum'"
     return (await sql(primary, `SELECT count(*) FROM ${senders}`)) === '2'
   })
   await sql(primary, 'CREATE TABLE later AS SELECT 1 AS id')
   for (const host of replicas) {
-    await until('the replica has the row', HEAL_MS, async () => (await sql(host, 'TABLE later')) === '1')
+    await patiently('the replica has the row', async () => (await sql(host, 'TABLE later')) === '1')
     assert.equal(await sql(host, 'SELECT slot_name FROM pg_replication_slots'), '')
   }
   assert.equal(await sql(primary, LOGICAL_SLOTS), 'cdc')
-  await until("no replica holds back the primary's catalogs", HEAL_MS, async () => {
+  await patiently("no replica holds back the primary's catalogs", async () => {
     const held = "pg_replication_slots WHERE slot_type = 'physical' AND catalog_xmin IS NOT NULL"
     return (await sql(primary, `SELECT count(*) FROM ${held}`)) === '0'
   })
   const segment = await sql(primary, 'SELECT pg_walfile_name(pg_switch_wal())')
   const fetch = `cd /; sudo -u postgres ${PGBACKREST} archive-get ${segment} /tmp/segment`
-  await until(
+  await patiently(
     'the segment is archived, and can be decrypted',
-    HEAL_MS,
     async () => (await primary.tryTo(fetch)).status === 0,
   )
   await primary.do(`cd /; sudo -u postgres ${inText('installation', `${PGBACKREST} backup`)}`)

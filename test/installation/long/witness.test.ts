@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import type { Hosts } from '../hosts.ts'
-import { changeMembers, HEAL_MS, hostsWithPackage, settled, start } from './quick-hosts.ts'
+import { changeMembers, hostsWithPackage, patiently, settled, start } from './quick-hosts.ts'
 
 let booted: Hosts | string = 'they have not booted'
 after(() => (typeof booted === 'string' ? undefined : booted.close()))
@@ -21,7 +20,7 @@ test('with two servers and a witness, the witness can be replaced and get a cert
   await hosts.get('vote1').do('systemctl disable --now matriarch')
   await changeMembers(db1, replace)
   await start(db1, hosts.get('vote2'), 'vote2')
-  await until('status has nothing to do', HEAL_MS, async () => {
+  await patiently('status has nothing to do', async () => {
     const { output } = await db1.tryTo('matriarchctl raft status')
     return /192.0.2.14:2380 +\| (Voter|Leader)/.test(output) && (await db1.tryTo('matriarchctl status')).status === 0
   })
@@ -38,7 +37,7 @@ test('with two servers and a witness, the witness can be replaced and get a cert
   const psql = 'cd /; sudo -u postgres psql -XAt -v ON_ERROR_STOP=1'
   await leader.do(psql, 'CREATE TABLE ledger AS SELECT 1 AS id')
   await leader.do('ip address flush scope global')
-  await until('the other server takes writes', HEAL_MS, async () => {
+  await patiently('the other server takes writes', async () => {
     return (await other.tryTo(psql, 'INSERT INTO ledger VALUES (2)')).status === 0
   })
   assert.equal(await other.do(psql, 'SELECT sum(id) FROM ledger'), '3\n')

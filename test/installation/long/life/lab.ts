@@ -3,9 +3,10 @@ import { dirname, join } from 'node:path'
 import { companionsBin } from '../../../../scripts/provision/companions.ts'
 import { postgresBin } from '../../../../scripts/provision/postgres.ts'
 import type { Step } from '../../../support/life-plan.ts'
-import { debian, Hosts } from '../../hosts.ts'
+import type { Hosts } from '../../hosts.ts'
+import { hostsWithPackage } from '../quick-hosts.ts'
 
-const { MATRIARCH_DEBIAN: archive = '', MATRIARCH_DEB: deb = '', MATRIARCH_LATER_DEBS: debs = '' } = process.env
+const { MATRIARCH_LATER_DEBS: debs = '' } = process.env
 
 export const [OLD_MAJOR, NEW_MAJOR] = ['15', '17']
 export const EAST = ['db1', 'db2', 'db3']
@@ -35,16 +36,13 @@ export function laterInstallation(): string {
 
 /** @returns the hosts, or the reason as a string if there are none */
 export function bootFor(plan: readonly Step[]): Promise<Hosts | string> {
-  if (archive === '') return Promise.resolve('./check --only installation makes the packages')
   const joining = plan.filter((step) => step === 'add-host' || step === 'replace-host').length
   const names = ['app', ...EAST, ...(plan.includes('second-site') ? WEST : []), ...SPARES.slice(0, joining)]
   const downloads = plan.some((step) => step.startsWith('upgrade')) ? laterSoftware().roots : []
-  const kind = debian(archive)
-  const prepare = [
-    kind.prepare,
-    `cp '${deb}' '${debs}'/pgbackrest_*.deb "$1"/root`,
-    `chroot "$1" sh -c 'dpkg -i /root/*.deb && rm /root/*.deb && systemctl disable postgresql' 2>&1`,
+  const more = [
+    `cp '${debs}'/pgbackrest_*.deb "$1"/root`,
+    `chroot "$1" sh -c 'dpkg -i /root/*.deb && rm /root/*.deb' 2>&1`,
     ...downloads.map((root) => `mkdir -p "$1"'${root}' && cp -aT '${root}' "$1"'${root}'`),
   ].join(' && ')
-  return Hosts.boot({ ...kind, prepare }, Object.fromEntries(names.map((name) => [name, addressOf(name)])))
+  return hostsWithPackage(Object.fromEntries(names.map((name) => [name, addressOf(name)])), more)
 }
