@@ -1,17 +1,20 @@
 // A cluster that the previous release's playbook and package have set up is updated to this build, and rolled back as the manual says.
-// The application writes through the router all the time.
+// The application writes through the router all the time. The steps between are the changelog's, and no others.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { parse } from 'yaml'
 import { VERSION } from '../../../src/cluster/version.ts'
 import { PREVIOUS_RELEASE, packageRelease } from '../../harness/checkouts.ts'
-import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import { ANSIBLE, layCheckout } from './control-node.ts'
+import { ask } from './inventory-steps.ts'
 import { CLUSTER, PlaybookLab, UPDATE } from './playbook-lab.ts'
-import { HEAL_MS, QUICK_START, settled } from './quick-hosts.ts'
+import { patiently, QUICK_START, settled } from './quick-hosts.ts'
 
+const ROUTER_FILE = '/etc/matriarch/router.yml'
+const ANNOUNCEMENT = /^The cluster names no synchronous_mode/m
+const RECONNECT = 'cd /; runuser -u postgres -- psql -X -p 6432 -U pgbouncer pgbouncer -c RECONNECT'
 let releasedDeb = ''
 
 const lab: PlaybookLab = new PlaybookLab(ANSIBLE.newest, async (home) => {
@@ -24,10 +27,15 @@ const lab: PlaybookLab = new PlaybookLab(ANSIBLE.newest, async (home) => {
 const releasedVersion = (): string => basename(releasedDeb).split('_')[1] ?? ''
 const postmasters = (): Promise<unknown> => lab.onServers('head -n 1 /var/lib/postgresql/*/*/postmaster.pid')
 const router = (): Promise<string> => lab.host('app1').do('systemctl show -p MainPID matriarch-router')
+const ctl = (words: string): Promise<string> => lab.host('db1').do(`matriarchctl ${words}`)
+const atPort = (port: number, sql: string): Promise<string> =>
+  ask(lab, `host=127.0.0.1 port=${port} user=shop dbname=shop`, lab.password, sql)
+const editRouter = (edit: string): Promise<string> =>
+  lab.host('app1').do(`sed -i '${edit}' ${ROUTER_FILE} && systemctl reload matriarch-router`)
 
 /** Waits until `status` on that host has no warning. */
 async function healthy(name: string): Promise<void> {
-  await until(`status on ${name} has nothing to report`, HEAL_MS, () => lab.host(name).do('matriarchctl status'))
+  await patiently(`status on ${name} has nothing to report`, () => lab.host(name).do('matriarchctl status'))
 }
 
 /** Checks the packages, and asks the running agents. */
@@ -50,24 +58,68 @@ lab.step("the previous release's quick start sets up the cluster and the router"
   await lab.succeed(CLUSTER)
   assert.notEqual(releasedVersion(), VERSION)
   await assertAllRun(releasedVersion())
-  await lab.startApplication()
+  layCheckout(lab.home)
 })
+
+lab.step(
+  'update.yml --check lists the order, and announces quorum commit to a cluster that names no mode',
+  async () => {
+    await ctl('edit-config --force --set synchronous_mode=null')
+    await patiently('no standby is synchronous', async () => !/Quorum Standby/.test(await ctl('list')))
+    const before = await lab.snapshot()
+    const output = await lab.succeed(`${UPDATE} --check`)
+    const step = `matriarch ${releasedVersion()} -> ${VERSION}\n`
+    const plan = `^To update, in this order:\n(  db.: ${step}){2}  ${await lab.leader()}: ${step}  app1: ${step}`
+    assert.match(output, new RegExp(plan, 'm'))
+    assert.match(output, ANNOUNCEMENT)
+    assert.match(
+      output,
+      /^Round trips from db1: db1 [\d.]+ ms, db2 [\d.]+ ms, db3 [\d.]+ ms\n(.*\n)?To stay asynchronous/m,
+    )
+    assert.deepEqual(await lab.snapshot(), before)
+    await ctl('edit-config --force --set synchronous_mode=quorum')
+    await settled(lab.host('db1'), 3)
+    await lab.startApplication()
+  },
+)
 
 lab.step('update.yml updates every host with the unchanged inventory, and the leader last', async () => {
   const [leader, formerRouter] = [await lab.leader(), await router()]
-  layCheckout(lab.home)
   await lab.underWrites('an update from the previous release', async () => {
     const order = `^Updated, in this order:\n(  db.*matriarch .*\n){2}  ${leader}: .*\n  app1: matriarch `
-    assert.match(await lab.succeed(UPDATE), new RegExp(order, 'm'))
+    const output = await lab.succeed(UPDATE)
+    assert.match(output, new RegExp(order, 'm'))
+    assert.doesNotMatch(output, ANNOUNCEMENT)
   })
   await assertAllRun(VERSION)
   assert.notEqual(await router(), formerRouter)
 })
 
-lab.step("today's cluster.yml accepts that cluster, and restarts no server", async () => {
+lab.step('after a reconnect of PgBouncer, a cancel no longer ends the wait of a pooled commit', async () => {
+  await lab.underWrites('a reconnect of PgBouncer', () => lab.host('app1').do(RECONNECT))
+  const lacking = `SELECT count(*) FROM pg_stat_activity WHERE usename = 'shop'
+    AND pg_read_file('/proc/' || pid || '/maps') !~ 'matriarch_commit_wait'`
+  const leader = lab.host(await lab.leader())
+  await patiently('all sessions have the library', async () => {
+    return (await leader.do('cd /; runuser -u postgres -- psql -XAt', lacking)) === '0\n'
+  })
+})
+
+lab.step("today's cluster.yml makes PgBouncer restart after a crash, and restarts no server", async () => {
   const before = await postmasters()
   await lab.underWrites('cluster.yml after the update', () => lab.succeed(CLUSTER))
   assert.deepEqual(await postmasters(), before)
+  assert.equal(await lab.host('app1').do('systemctl show --value -p Restart pgbouncer'), 'always\n')
+})
+
+lab.step("the changelog's line gives the router its new addresses", async () => {
+  const [, line] = /add `(sessions: .*?)` to its cluster/.exec(readFileSync('CHANGELOG.md', 'utf8')) ?? assert.fail()
+  await lab.underWrites('the new addresses', () => editRouter(`s/^  orders:$/&\\n    ${line}/`))
+  for (const [port, isStandby] of [
+    [6430, 'f'],
+    [6431, 't'],
+  ] as const)
+    await patiently(`port ${port} works`, async () => (await atPort(port, 'SELECT pg_is_in_recovery()')) === isStandby)
 })
 
 lab.step('a switchover works after the update', () => switchOver('a switchover after the update'))
@@ -77,6 +129,7 @@ lab.step("the manual's rollback returns every host, and neither restarts a serve
   const [fromFile = ''] = commands.split('\n')
   const [leader, before, formerRouter] = [await lab.leader(), await postmasters(), await router()]
   await lab.underWrites('a rollback to the previous release', async () => {
+    await editRouter('/^    sessions:/d')
     for (const name of ['app1', ...lab.servers.filter((one) => one !== leader), leader]) {
       const host = lab.host(name)
       await host.do(`cat > ${basename(releasedDeb)}`, readFileSync(releasedDeb))
@@ -89,7 +142,8 @@ lab.step("the manual's rollback returns every host, and neither restarts a serve
   assert.deepEqual([await lab.leader(), await postmasters()], [leader, before])
 })
 
-lab.step('a switchover works after the rollback, and the backup is still good', async () => {
+lab.step('a switchover works after the rollback, and so do the backups', async () => {
   await switchOver('a switchover after the rollback')
-  assert.match(await lab.host('db1').do('matriarchctl backups'), /\| full .*\| good, /)
+  assert.match(await ctl('backups'), /\| full .*\| good, /)
+  for (const work of ['--make incremental', '--test']) assert.match(await ctl(`backups ${work} --wait`), /Success/)
 })
