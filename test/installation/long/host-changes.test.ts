@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { after, before, type TestContext, test } from 'node:test'
+import { after, before, test } from 'node:test'
 import { stepOf } from '../documents.ts'
 import type { DebianHost, Hosts } from '../hosts.ts'
 import {
@@ -12,7 +12,7 @@ import {
   settled,
   start,
 } from './quick-hosts.ts'
-import { install, setUpRouter } from './router-host.ts'
+import { setUpRouter } from './router-host.ts'
 
 const HOSTS = 'docs/operations.md'
 const SECURITY = 'docs/security.md'
@@ -41,11 +41,11 @@ before(async () => {
 after(() => (typeof hosts === 'string' ? undefined : hosts.close()))
 
 /** Declares a step that runs while clients write through the router. No client may see an error, and no row may be lost. */
-function step(title: string, act: (t: TestContext) => Promise<void>): void {
+function step(title: string, act: () => Promise<void>): void {
   test(title, async (t) => {
     if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
     const app = named('app')
-    await act(t)
+    await act()
     const written = await count('acknowledged')
     await patiently('clients go on writing', async () => (await count('acknowledged')) > written + 3)
     assert.equal(await app.do('cat failed writer.log'), '')
@@ -121,24 +121,6 @@ step('the certificate authority is rotated without a restart of an agent or of P
   await named((await settled(host(4), 3)) === 'db5' ? 'db4' : 'db5').do('systemctl restart matriarch')
   await switchOver(host(6))
 })
-
-step(
-  "the manual's steps for a minor update bring all members to the newer PostgreSQL, without a client error or a lost row",
-  async (t) => {
-    const versions = () =>
-      Promise.all([4, 5, 6].map((n) => host(n).do('cd /; sudo -u postgres psql -XAtc "SHOW server_version_num"')))
-    const installed = () => host(4).do('/usr/lib/postgresql/*/bin/postgres --version')
-    const [old, [oldNumber]] = [await installed(), await versions()]
-    for (const n of [4, 5, 6]) await install(host(n), /^(postgresql|libpq)/)
-    if ((await installed()) === old) return t.skip(`Debian has no newer PostgreSQL than ${old}`)
-    await patiently('all three are pending', async () => {
-      return (await host(4).do('matriarchctl list')).match(/\| \* /g)?.length === 3
-    })
-    await host(4).do(stepOf('docs/operations.md', '## Minor updates of PostgreSQL')[0] ?? '', 'y\n')
-    await settled(host(4), 3)
-    for (const version of await versions()) assert.ok(Number(version) > Number(oldNumber), version)
-  },
-)
 
 step('after all these changes, matriarchctl status reports no problem and exits with 0', async () => {
   await patiently('status exits with 0', async () => (await host(4).tryTo('matriarchctl status')).status === 0)

@@ -5,7 +5,10 @@ import { bootFor } from './life/lab.ts'
 import { Life } from './life/life.ts'
 import { live } from './life/steps.ts'
 
-const { MATRIARCH_LIFE_SEED: seed = '1', MATRIARCH_LIFE_TASKS: listed = '' } = process.env
+/** Without a seed, only tasks run that no other test has in this order. */
+const SHORT_PLAN = 'passwords,second-site,pitr,swap'
+const { MATRIARCH_LIFE_SEED: chosen, MATRIARCH_LIFE_TASKS: listed = chosen ? '' : SHORT_PLAN } = process.env
+const seed = chosen ?? '1'
 const plan = listed === '' ? planOf(seed) : listed === 'two-sites' ? twoSitePlanOf(seed) : parsePlan(listed)
 
 test(`the cluster is sound after each of these administration tasks: ${plan.join(', ')}`, async (t) => {

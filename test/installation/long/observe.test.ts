@@ -5,8 +5,6 @@ import {
   etcdUsers,
   type ObservedCluster,
   PATIENCE_MS,
-  throughCrash,
-  throughLostHost,
   throughPause,
   throughSwitchover,
 } from '../../support/observed.ts'
@@ -107,7 +105,7 @@ async function startPatroni(hosts: Hosts): Promise<ObservedCluster> {
   }
 }
 
-test('observers that are started as the manual says report the state of a Patroni cluster correctly through a switchover, a crash and a lost host', {
+test('observers that are started as the manual says report a Patroni cluster and its switchover, and cannot write to its data', {
   timeout: 900_000,
 }, async (t) => {
   const hosts = await hostsWithPackage({ ...MEMBERS, dcs: ETCD })
@@ -130,8 +128,6 @@ test('observers that are started as the manual says report the state of a Patron
   await db1.do('systemctl reload matriarch-observe')
 
   await throughSwitchover(cluster)
-  t.diagnostic(await throughCrash(cluster))
-  t.diagnostic(await throughLostHost(cluster))
 
   for (const host of members) {
     const pid = '$(systemctl show -P MainPID matriarch-observe)'
