@@ -1,16 +1,17 @@
-// Redmine and Django's admin site, as Debian ships them, on the quick start's cluster. Each runs twice: unchanged at the default address, and with
-// the manual's settings at the pooled one. The failed requests and the longest wait of each event go to .build/applications.txt.
+// Redmine and Django's admin site, as Debian ships them, on the quick start's cluster on Debian 13. Each runs twice: unchanged at the default
+// address, and with the manual's settings at the pooled one. The failed requests and the longest wait of each event go to
+// .build/applications.txt.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { appendFileSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { until } from '../../harness/wait.ts'
 import { ANSIBLE } from './control-node.ts'
-import { addDatabase, addReportingReplica, addRole } from './inventory-steps.ts'
+import { assertNoPasswordShown, grow } from './inventory-steps.ts'
 import { CLUSTER, PlaybookLab } from './playbook-lab.ts'
-import { HEAL_MS, settled } from './quick-hosts.ts'
+import { HEAL_MS, patiently, settled } from './quick-hosts.ts'
 
-const { MATRIARCH_APPLICATIONS: archive = '' } = process.env
+const { MATRIARCH_APPLICATIONS: archive = '', MATRIARCH_BARE_DEBIAN_13: debian13 = '' } = process.env
 const FIGURES = '.build/applications.txt'
 const ROOT = '/opt/applications'
 const [DEFAULT, READERS, POOLED] = [6430, 6431, 6432]
@@ -30,7 +31,7 @@ type Site = (typeof SITES)[number]
 /** A site serves again when this many requests in a row have succeeded. */
 const IN_A_ROW = 10
 
-const lab = new PlaybookLab(ANSIBLE.newest)
+const lab = new PlaybookLab(ANSIBLE.newest, { archive: debian13 })
 const app = () => lab.host('app1')
 
 /** Runs a program of the applications' file system as a service, which nothing restarts. */
@@ -57,7 +58,7 @@ function requests({ unit }: Site) {
 async function untilAllServe(): Promise<void> {
   const marks = SITES.map((site) => ({ site, from: requests(site).length }))
   for (const { site, from } of marks)
-    await until(`${site.unit} serves`, HEAL_MS, () => {
+    await patiently(`${site.unit} serves`, () => {
       const latest = requests(site).slice(from).slice(-IN_A_ROW)
       return latest.length === IN_A_ROW && latest.every(({ isOk }) => isOk)
     })
@@ -96,7 +97,9 @@ lab.step(
   'the playbook prints the three addresses, and both applications migrate and serve at the default one',
   async () => {
     writeFileSync(FIGURES, '')
+    assert.match(await lab.host('db1').do('cat /etc/debian_version'), /^13\./)
     const output = await lab.succeed(CLUSTER)
+    assert.match(output, /^A tested backup is in \/srv\/backups/m)
     assert.match(
       output,
       /^ {2}host=127.0.0.1 port=6430 user=shop dbname=shop\nPort 6432 pools .*\nPort 6431 is for readers/m,
@@ -126,8 +129,8 @@ lab.step(
     await lab.host(await lab.leader()).do('cd /; runuser -u postgres -- psql -X -v ON_ERROR_STOP=1', create)
     const isStandby = (port: number): Promise<string> => sql(port, 'SELECT pg_is_in_recovery()', 'blog', 'new', 'blog')
     assert.equal(await isStandby(DEFAULT), 'f')
-    assert.equal(await until('a reader logs in', HEAL_MS, () => isStandby(READERS).catch(() => null)), 't')
-    assert.equal(await until('a pooled client logs in', HEAL_MS, () => isStandby(POOLED).catch(() => null)), 'f')
+    assert.equal(await patiently('a reader logs in', () => isStandby(READERS).catch(() => null)), 't')
+    assert.equal(await patiently('a pooled client logs in', () => isStandby(POOLED).catch(() => null)), 'f')
     await assert.rejects(sql(POOLED, 'SELECT', 'boss', 'x'), /authentication failed|no such user/)
     await app().do(`! grep -rE '^"(boss|postgres|replicator)"' /etc/pgbouncer`)
   },
@@ -158,13 +161,13 @@ lab.step('status names a PgBouncer that stays down', async () => {
   await underRequests('stopped PgBouncer', async () => {
     await app().do('systemctl stop pgbouncer')
     const since = performance.now()
-    await until('status names it', HEAL_MS, isNamed)
+    await patiently('status names it', isNamed)
     appendFileSync(FIGURES, `status named the stopped PgBouncer after ${Math.ceil(performance.now() - since)} ms\n`)
     // Without credentials, the application's host is told only the kind of problem.
     assert.match((await app().tryTo('matriarchctl status')).output, /PgBouncer\s+is\s+dead/)
     await app().do('systemctl start pgbouncer')
   })
-  await until('status no longer names it', HEAL_MS, async () => !(await isNamed()))
+  await patiently('status no longer names it', async () => !(await isNamed()))
 })
 
 lab.step('they go on after a power cut of the primary, during which readers log in', async () => {
@@ -175,15 +178,12 @@ lab.step('they go on after a power cut of the primary, during which readers log 
     for (let login = 0; login < IN_A_ROW; login += 1) assert.equal(await sql(READERS, 'SELECT 1'), '1')
   })
   await app().do(`rm /srv/${leader}.off`)
-  await until('it is back', HEAL_MS, async () => (await lab.host(leader).tryTo('ip link set eth0 up')).status === 0)
+  await patiently('it is back', async () => (await lab.host(leader).tryTo('ip link set eth0 up')).status === 0)
   assert.notEqual(await settled(lab.host(leader), lab.servers.length), leader)
 })
 
-for (const [event, add] of [
-  ['a second database', addDatabase],
-  ['a role', addRole],
-  ['a reporting replica', addReportingReplica],
-] as const)
-  lab.step(`an edit and one command add ${event}, and no request fails`, async () => {
-    assert.deepEqual(await underRequests(event, () => add(lab)), { [DEFAULT]: 0, [POOLED]: 0 })
-  })
+lab.step('an edit and one command add a database, a role and a reporting replica, and no request fails', async () => {
+  assert.deepEqual(await underRequests('growth', () => grow(lab)), { [DEFAULT]: 0, [POOLED]: 0 })
+})
+
+lab.step('no log has a password', () => assertNoPasswordShown(lab))

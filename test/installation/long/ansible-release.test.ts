@@ -17,11 +17,13 @@ const ANNOUNCEMENT = /^The cluster names no synchronous_mode/m
 const RECONNECT = 'cd /; runuser -u postgres -- psql -X -p 6432 -U pgbouncer pgbouncer -c RECONNECT'
 let releasedDeb = ''
 
-const lab: PlaybookLab = new PlaybookLab(ANSIBLE.newest, async (home) => {
-  const release = join(home, 'release')
-  releasedDeb = await packageRelease(PREVIOUS_RELEASE, release)
-  layCheckout(home, releasedDeb, release)
-  Object.assign(lab.inventory, parse(stepOf(join(release, QUICK_START), '## Three commands', 'yaml').join('')))
+const lab: PlaybookLab = new PlaybookLab(ANSIBLE.newest, {
+  async lay(home) {
+    const release = join(home, 'release')
+    releasedDeb = await packageRelease(PREVIOUS_RELEASE, release)
+    layCheckout(home, releasedDeb, release)
+    Object.assign(lab.inventory, parse(stepOf(join(release, QUICK_START), '## Three commands', 'yaml').join('')))
+  },
 })
 
 const releasedVersion = (): string => basename(releasedDeb).split('_')[1] ?? ''

@@ -136,29 +136,23 @@ story('if a host already has a database, the playbook fails before it changes an
   await host('db3').do('grep -x 15 /var/lib/postgresql/15/main/PG_VERSION && rm -r /var/lib/postgresql')
 })
 
-story('if a port is closed, the playbook names both hosts and the port before it changes anything', async () => {
+story('the playbook names each closed port and each unusable backup directory before it changes anything', async () => {
   const [drop, reject] = ['ipproto 6 sport 2380 blackhole', 'to 192.0.2.13 ipproto 6 dport 8008 prohibit']
   await host('db2').do(`ip rule add ${drop}`)
   await host('app1').do(`ip rule add ${reject}`)
-  await refused(
-    INVENTORY,
-    /Nothing was changed: db1 cannot reach db2 at 192.0.2.12, TCP port 2380 \(timed out\)\. Open/,
-    /Nothing was changed: app1 cannot reach db3 at 192.0.2.13, TCP port 8008 \(Permission denied\)\. Open/,
-  )
-  await host('db2').do(`ip rule del ${drop}`)
-  await host('app1').do(`ip rule del ${reject}`)
-})
-
-story('if a server cannot write to the backup directory, the playbook fails before it changes anything', async () => {
   await host('db1').do('mount -t tmpfs tmpfs /srv')
   await host('db2').do('mount --bind -o ro /srv/backups /srv/backups')
   await host('db3').do('mount -t tmpfs -o mode=755 tmpfs /srv/backups; echo mine > /srv/backups/kept')
   await refused(
     INVENTORY,
-    /Nothing was changed: db1 has no directory \/srv\/backups\. Mount/,
-    /Nothing was changed: postgres cannot write to \/srv\/backups on db2 \(Read-only file system\)\. Mount/,
-    /Nothing was changed: postgres cannot write to \/srv\/backups on db3 \(Permission denied\).* user ID \d+/,
+    /Nothing was changed: db1 cannot reach db2 at 192.0.2.12, TCP port 2380 \(timed out\)\. Open/,
+    /Nothing was changed: app1 cannot reach db3 at 192.0.2.13, TCP port 8008 \(Permission denied\)\. Open/,
+    /Nothing was changed: .*db1 has no directory \/srv\/backups\. Mount/,
+    /Nothing was changed: .*postgres cannot write to \/srv\/backups on db2 \(Read-only file system\)\. Mount/,
+    /Nothing was changed: .*postgres cannot write to \/srv\/backups on db3 \(Permission denied\).* user ID \d+/,
   )
+  await host('db2').do(`ip rule del ${drop}`)
+  await host('app1').do(`ip rule del ${reject}`)
   await host('db1').do('umount /srv')
   for (const name of ['db2', 'db3']) await host(name).do('umount /srv/backups')
 })
@@ -288,24 +282,23 @@ story('a second run of the playbook changes nothing on the hosts', async () => {
   assert.deepEqual(await snapshot(), before)
 })
 
-story('another backup directory in the inventory does not move the backups, and the playbook says so', async () => {
-  await host('db1').do('install -d -o postgres /srv/other')
-  const settings = await host('db1').do('matriarchctl show-config')
-  const { status, output } = await play(withVariable('matriarch_backups', '/srv/other'))
-  assert.equal(status, 0, output.slice(-9000))
-  assert.ok(output.includes('its backups in another place than /srv/other'), output.slice(-9000))
-  assert.equal(await host('db1').do('matriarchctl show-config; ls -A /srv/other'), settings)
-})
-
 story(
-  'the playbook adds a new host whose supplied certificate lacks the name localhost, and a switchover to that host succeeds',
+  'the playbook adds a new host whose supplied certificate lacks the name localhost, moves no backups to another directory, and a switchover to that host succeeds',
   async () => {
     const request =
       'req -x509 -newkey rsa:2048 -nodes -subj /CN=db4 -CA ca.crt -CAkey ca.key -out db4.crt -keyout db4.key'
     const extensions = ['-addext', 'subjectAltName=IP:192.0.2.14', '-addext', 'basicConstraints=CA:FALSE']
     execFileSync('openssl', [...request.split(' '), ...extensions], { cwd: join(home, 'orders'), stdio: 'pipe' })
-    writeFileSync(join(home, 'inventory.yml'), INVENTORY + DB4)
-    assert.ok((await succeed(PLAYBOOK)).includes('db4 lacks the name localhost'))
+    await host('db1').do('install -d -o postgres /srv/other')
+    const backups =
+      "matriarchctl show-config | sed -n '/^backup:/,/^[a-z]/p'; cat /var/lib/matriarch/pgbackrest-orders.conf"
+    const settings = await host('db1').do(backups)
+    assert.match(settings, /\/srv\/backups/)
+    writeFileSync(join(home, 'inventory.yml'), withVariable('matriarch_backups', '/srv/other') + DB4)
+    const output = await succeed(PLAYBOOK)
+    for (const text of ['db4 lacks the name localhost', 'its backups in another place than /srv/other'])
+      assert.ok(output.includes(text), output.slice(-9000))
+    assert.equal(await host('db1').do(`${backups}; ls -A /srv/other`), settings)
     await switchOverUnderWrites(4, '--candidate db4')
   },
 )

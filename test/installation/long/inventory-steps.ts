@@ -1,4 +1,4 @@
-// A running cluster of the quick start grows, each time by an edit of the inventory and one command. It needs the empty host db4.
+// A running cluster of the quick start grows, by an edit of the inventory and one command. It needs the empty host db4.
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,36 +18,28 @@ export async function ask(lab: PlaybookLab, login: string, password: string, sql
 const generated = (lab: PlaybookLab, role: string): string =>
   readFileSync(join(lab.home, `orders/${role}.password`), 'utf8').trim()
 
-export async function addDatabase(lab: PlaybookLab): Promise<void> {
-  const { vars } = lab.inventory.all
-  vars.matriarch_roles = { ...vars.matriarch_roles, wiki: null }
-  vars.matriarch_databases = { ...vars.matriarch_databases, wiki: { owner: 'wiki', extensions: ['pg_trgm'] } }
-  vars.matriarch_backup_schedule = { full: 'saturday 01:00', keep_days: 14 }
-  await lab.succeed(CLUSTER)
-  const sql = "CREATE TABLE pages AS SELECT similarity('a', 'a') AS same; TABLE pages"
-  assert.equal(await ask(lab, `${ROUTER} user=wiki dbname=wiki`, generated(lab, 'wiki'), sql), '1')
-  const config = await lab.host('db1').do('matriarchctl show-config')
-  assert.match(config, /full: saturday 01:00\n {2}incremental: daily 02:00\n {2}keep_days: 14\n {2}storage_id/)
-}
-
-export async function addRole(lab: PlaybookLab): Promise<void> {
-  const { vars } = lab.inventory.all
+/** Adds a database with its owner and an extension, a role with an access rule, a backup schedule and a reporting replica. */
+export async function grow(lab: PlaybookLab): Promise<void> {
   writeFileSync(join(lab.home, 'analyst.password'), `${ANALYST}\n`)
-  const analyst = { member_of: ['pg_read_all_stats'], password_file: 'analyst.password' }
-  vars.matriarch_roles = { ...vars.matriarch_roles, analyst }
-  vars.matriarch_access = ['hostssl template1 analyst all reject']
-  await lab.succeed(CLUSTER)
-  const sql = "SELECT pg_has_role('pg_read_all_stats', 'USAGE')"
-  assert.equal(await ask(lab, `${ROUTER} user=analyst dbname=shop`, ANALYST, sql), 't')
-  await patiently('the access rule holds', async () =>
-    /rejects connection/.test(await ask(lab, 'host=192.0.2.11 user=analyst dbname=template1', ANALYST, sql)),
-  )
-}
-
-export async function addReportingReplica(lab: PlaybookLab): Promise<void> {
+  Object.assign(lab.inventory.all.vars, {
+    matriarch_roles: { wiki: null, analyst: { member_of: ['pg_read_all_stats'], password_file: 'analyst.password' } },
+    matriarch_databases: { wiki: { owner: 'wiki', extensions: ['pg_trgm'] } },
+    matriarch_access: ['hostssl template1 analyst all reject'],
+    matriarch_backup_schedule: { full: 'saturday 01:00', keep_days: 14 },
+  })
   const own = { matriarch_own_parameters: { work_mem: '77MB' }, matriarch_tags: { team: 'sales' } }
   lab.inventory.matriarch_servers.hosts.db4 = { ...REPORTING, ...own }
   await lab.succeed(CLUSTER)
+
+  const pages = "CREATE TABLE pages AS SELECT similarity('a', 'a') AS same; TABLE pages"
+  assert.equal(await ask(lab, `${ROUTER} user=wiki dbname=wiki`, generated(lab, 'wiki'), pages), '1')
+  const config = await lab.host('db1').do('matriarchctl show-config')
+  assert.match(config, /full: saturday 01:00\n {2}incremental: daily 02:00\n {2}keep_days: 14\n {2}storage_id/)
+  const isMember = "SELECT pg_has_role('pg_read_all_stats', 'USAGE')"
+  assert.equal(await ask(lab, `${ROUTER} user=analyst dbname=shop`, ANALYST, isMember), 't')
+  await patiently('the access rule holds', async () =>
+    /rejects connection/.test(await ask(lab, 'host=192.0.2.11 user=analyst dbname=template1', ANALYST, isMember)),
+  )
   await assertReporting(lab)
   const sql = "SELECT pg_is_in_recovery(), current_setting('work_mem')"
   assert.equal(await ask(lab, 'host=127.0.0.1 port=6433 user=shop dbname=shop', lab.password, sql), 't|77MB')

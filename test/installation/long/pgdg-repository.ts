@@ -1,13 +1,13 @@
 // A signed repository with the layout of PGDG's, on the application's host. The tests cannot reach the real one.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import type { DebianHost } from '../hosts.ts'
 import { throwawayKey } from '../signed-repository.ts'
 
-const { MATRIARCH_LATER_DEBS: later = '', MATRIARCH_NEWER_PGBOUNCER: newerPgbouncer = '' } = process.env
+const { MATRIARCH_LATER_DEBS: later = '' } = process.env
 const PGDG_URL = 'http://192.0.2.21:8001'
 const SUITE = 'dists/bookworm-pgdg'
 
@@ -61,23 +61,6 @@ export class PgdgRepository {
     mkdirSync(join(tree, 'DEBIAN'), { recursive: true })
     const control = `Package: ${name}\nVersion: ${version}\nArchitecture: all\nMaintainer: Test <test@example.com>\nDescription: empty\n`
     writeFileSync(join(tree, 'DEBIAN/control'), control)
-    return this.#built(tree)
-  }
-
-  /** Makes Debian 12's package of PgBouncer, but with the program of Debian 13 and that program's libraries. */
-  newerPgbouncer(): string {
-    const [tree, program] = [join(this.#folder, 'pgbouncer'), realpathSync(newerPgbouncer)]
-    run('dpkg-deb', '--raw-extract', laterDeb('pgbouncer'), tree)
-    cpSync(program, join(tree, 'usr/sbin/pgbouncer'))
-    const own = (run('ldd', program).match(/\/\S+/g) ?? []).filter((path) => path.includes('/companions-'))
-    for (const library of own) cpSync(realpathSync(library), join(tree, library))
-    const version = /\d[\d.]+/.exec(run(program, '--version'))?.[0]
-    const control = join(tree, 'DEBIAN/control')
-    writeFileSync(control, readFileSync(control, 'utf8').replace(/^Version: .*/m, `Version: ${version}-1`))
-    return this.#built(tree)
-  }
-
-  #built(tree: string): string {
     run('dpkg-deb', '-Zgzip', '-z1', '--root-owner-group', '--build', tree, `${tree}.deb`)
     return `${tree}.deb`
   }

@@ -11,7 +11,7 @@ import { type DebianHost, debian, Hosts, type Outcome } from '../hosts.ts'
 import { layCheckout, prepareAnsible, typeAt } from './control-node.ts'
 import { HEAL_MS, QUICK_START } from './quick-hosts.ts'
 
-const { MATRIARCH_BARE_DEBIAN: debian12 = '', MATRIARCH_OLDER_DEB: olderDeb = '' } = process.env
+const { MATRIARCH_BARE_DEBIAN: debian12 = '' } = process.env
 const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13', db4: '192.0.2.14', app1: '192.0.2.21' }
 const PSQL = 'psql -h 127.0.0.1 -p 6432 -XAtqw -v ON_ERROR_STOP=1 -d shop'
 
@@ -20,6 +20,15 @@ const FIGURES = '.build/maintenance.txt'
 
 export const CLUSTER = 'ansible-playbook -i inventory.yml ansible/cluster.yml'
 export const UPDATE = 'ansible-playbook -i inventory.yml ansible/update.yml'
+
+interface Options {
+  /** Fills the control node's checkout. By default it has this build. */
+  readonly lay?: (home: string) => Promise<void> | void
+  /** The hosts' file system. */
+  readonly archive?: string
+  /** The addresses of further hosts, by name. */
+  readonly more?: Readonly<Record<string, string>>
+}
 
 export class PlaybookLab {
   readonly home = mkdtempSync(join(tmpdir(), 'matriarch-ansible-'))
@@ -30,18 +39,10 @@ export class PlaybookLab {
   #hosts: Hosts | string = './check --only installation makes the packages'
   #hasFailed = false
 
-  /**
-   * @param lay fills the control node's checkout. By default its package has an older version, so that this build is an update.
-   * @param archive the hosts' file system
-   */
-  constructor(
-    ansible: string,
-    lay = (home: string): Promise<void> | void => layCheckout(home, olderDeb),
-    archive = debian12,
-  ) {
+  constructor(ansible: string, { lay = layCheckout, archive = debian12, more = {} }: Options = {}) {
     before(async () => {
       if (archive === '') return
-      this.#hosts = await Hosts.boot(debian(archive), ADDRESSES)
+      this.#hosts = await Hosts.boot(debian(archive), { ...ADDRESSES, ...more })
       if (typeof this.#hosts === 'string') return
       await lay(this.home)
       await prepareAnsible(this.home, this.#hosts, ansible)
