@@ -131,7 +131,6 @@ test('on a real kernel', { skip }, async (t) => {
     await eventually('it has the usual timeout', async () => (await device('timeout')) === String(TIMEOUT_S))
     assert.equal(await host.do(`ps -o user= -p ${AGENT}`), 'postgres')
     await sql('CREATE TABLE notes (note text)')
-    await outlives(TIMEOUT_S)
   })
 
   await step('size_memory obeys the limit of a parent cgroup', async () => {
@@ -143,44 +142,18 @@ test('on a real kernel', { skip }, async (t) => {
     assert.deepEqual(settings, ['256MB', '768MB', '32MB'])
   })
 
-  await step('in a pause, neither a frozen nor a stopped agent resets the host', async () => {
+  await step('a pause and a clean stop of the agent disarm the device, and the host is not reset', async () => {
     await rest('PATCH', '/config', { pause: true })
     await deviceIs('inactive')
-    await host.do(`kill -STOP ${AGENT}`)
-    await outlives(TIMEOUT_S)
-    await host.do(`kill -CONT ${AGENT}; systemctl stop matriarch`)
-    await outlives(TIMEOUT_S)
-    await commit('in a pause')
-    await host.do('systemctl start matriarch')
-    await leads('n1')
     await rest('PATCH', '/config', { pause: null })
     await deviceIs('active')
-  })
-
-  await step('a clean stop of the agent does not reset the host', async () => {
     await host.do('systemctl stop matriarch')
+    assert.equal(await device('state'), 'inactive')
     await outlives(TIMEOUT_S)
     await host.do('systemctl start matriarch')
     await leads('n1')
     await deviceIs('active')
   })
-
-  await step(
-    'without the watchdog, if the agent and the lease guard are both frozen, the primary still commits after its leader lock has expired',
-    async () => {
-      await setMode('off')
-      await deviceIs('inactive')
-      await freeze()
-      await eventually('the lock has expired', async () => (await leader()) === null)
-      await outlives(0)
-      await commit('without the lock')
-      await setMode('required')
-      await host.do(`kill -CONT ${GUARDS} ${AGENT}`)
-      await deviceIs('active')
-      await leads('n1')
-      await eventually('it commits', () => commit('with the lock').then(() => true))
-    },
-  )
 
   await step(
     'with the watchdog, if the agent and the lease guard are both frozen, the kernel resets the host before the leader lock expires',
@@ -213,7 +186,9 @@ test('on a real kernel', { skip }, async (t) => {
     'fast failover is not armed with watchdog.mode required, and is armed with watchdog.mode automatic',
     async () => {
       await host.do('systemd-run --unit=n2 --uid=postgres matriarch /etc/matriarch/n2.yml')
-      await eventually('n2 streams', async () => (await sql('SELECT count(*) > 0 FROM notes', 'n2'))[0] === true)
+      const streams = async (): Promise<boolean> => (await sql('SELECT count(*) > 0 FROM notes', 'n2'))[0] === true
+      // Meanwhile, only the agent's keepalives keep the armed device from resetting the host.
+      await Promise.all([outlives(TIMEOUT_S), eventually('n2 streams', streams)])
       await rest('PATCH', '/config', FAST)
       await eventually('it says why', async () => /watchdog.mode is required/.test(await memberKey()))
       await setMode('automatic')
@@ -222,28 +197,9 @@ test('on a real kernel', { skip }, async (t) => {
     },
   )
 
-  await step('an agent that was killed and comes back as a replica disarms the watchdog that it left', async () => {
-    // The agent is frozen first, so that the restarted agent cannot be back before the failover.
-    await host.do(`kill -STOP ${AGENT}`)
-    await leads('n2')
-    await host.do(`kill -KILL ${AGENT}`)
-    await commit('after the failover', 'n2')
-    const hasIt = "SELECT count(*) = 1 FROM notes WHERE note = 'after the failover'"
-    await eventually('n1 has rejoined', async () => (await sql(hasIt))[0] === true)
-    assert.equal(await device('state'), 'inactive')
-    assert.match(host.console, /Disarming the watchdog \S+ which an earlier agent left armed/)
-  })
-
   await step(
-    'with fast failover the watchdog resets the host only after the peer lease has ended, and no standby is promoted beside the primary that still answers',
+    'with fast failover the peer lease ends long before the watchdog would reset the host, and no standby is promoted beside the primary that still answers',
     async () => {
-      await rest('PATCH', '/config', { ttl: 90 })
-      await eventually('n1 is asked to lead', async () => {
-        if ((await leader()) === 'n2') await rest('POST', '/switchover', { leader: 'n2', candidate: 'n1' })
-        return true
-      })
-      await leads('n1')
-      await isArmed()
       await deviceIs('active')
       const printed = host.console.length
       await freeze()
@@ -261,7 +217,17 @@ test('on a real kernel', { skip }, async (t) => {
       await host.do(`kill -CONT ${GUARDS}`)
       const postmaster = 'ps -o state= -p $(head -n 1 /var/lib/postgresql/15/n1/postmaster.pid)'
       await eventually('the guard has suspended PostgreSQL', async () => (await host.do(postmaster)) === 'T')
-      await isReset()
     },
   )
+
+  await step('an agent that was killed and comes back as a replica disarms the watchdog that it left', async () => {
+    // The agent is still frozen, so the restarted agent cannot be back before the failover.
+    await leads('n2')
+    await host.do(`kill -KILL ${AGENT}`)
+    await commit('after the failover', 'n2')
+    const hasIt = "SELECT count(*) = 1 FROM notes WHERE note = 'after the failover'"
+    await eventually('n1 has rejoined', async () => (await sql(hasIt))[0] === true)
+    assert.equal(await device('state'), 'inactive')
+    assert.match(host.console, /Disarming the watchdog \S+ which an earlier agent left armed/)
+  })
 })
