@@ -58,7 +58,7 @@ function requests({ unit }: Site) {
 async function untilAllServe(): Promise<void> {
   const marks = SITES.map((site) => ({ site, from: requests(site).length }))
   for (const { site, from } of marks)
-    await patiently(`${site.unit} serves`, () => {
+    await patiently(`${site.unit} serves`, async () => {
       const latest = requests(site).slice(from).slice(-IN_A_ROW)
       return latest.length === IN_A_ROW && latest.every(({ isOk }) => isOk)
     })

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { after, before, test } from 'node:test'
+import { after, before, type TestContext, test } from 'node:test'
 import { parse } from 'yaml'
 import { freshClone, sh } from '../../harness/checkouts.ts'
 import { CompanyCa } from '../../support/company-ca.ts'
@@ -13,6 +13,8 @@ import { stepOf } from '../documents.ts'
 import { type DebianHost, debian, Hosts, type Outcome } from '../hosts.ts'
 import { throwawayKey } from '../signed-repository.ts'
 import { ANSIBLE, prepareAnsible, serveRepository, typeAt } from './control-node.ts'
+import { checkDefaults } from './defaults/properties.ts'
+import { ofInit, onHosts, RAFT } from './defaults/running.ts'
 import { patiently, QUICK_START, settled } from './quick-hosts.ts'
 
 const { MATRIARCH_BARE_DEBIAN: archive = '' } = process.env
@@ -100,12 +102,12 @@ after(async () => {
 })
 
 /** Declares a test that depends on the tests before it. */
-function story(title: string, act: () => Promise<void>): void {
+function story(title: string, act: (t: TestContext) => Promise<void>): void {
   test(title, async (t) => {
     if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
     assert.ok(!hasFailed, 'an earlier step has failed')
     try {
-      await act()
+      await act(t)
     } catch (error) {
       hasFailed = true
       const tail = 'hostname; journalctl -u matriarch -u matriarch-router -u pgbouncer -o cat | tail -n 15'
@@ -274,6 +276,10 @@ story("status, why and a drill work on the application's host, which has no secr
   assert.equal(await app.do('ls /etc/matriarch'), 'ca.crt\nrouter.yml\n')
   await settled(host('db1'), 3)
 })
+
+story('the cluster is safe by default', async (t) =>
+  checkDefaults(t, ofInit(await onHosts(['db1', 'db2', 'db3'].map(host), host('app1'), RAFT))),
+)
 
 story('a second run of the playbook changes nothing on the hosts', async () => {
   const before = await snapshot()

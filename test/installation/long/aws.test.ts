@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
-import { after, test } from 'node:test'
+import { after, type TestContext, test } from 'node:test'
 import { RESOURCES } from '../../aws/template.ts'
 import { S3_KEYS, withoutS3 } from '../../support/s3.ts'
 import { stepOf } from '../documents.ts'
 import { type DebianHost, debian, Hosts } from '../hosts.ts'
 import { Account, addressOf, PASSWORD } from './aws-account.ts'
+import { checkDefaults } from './defaults/properties.ts'
+import { ofInit, onHosts, RAFT } from './defaults/running.ts'
 import { patiently } from './quick-hosts.ts'
 
 const { MATRIARCH_DEBIAN: archive = '' } = process.env
@@ -95,6 +97,10 @@ async function threeMembers(account: Account): Promise<void> {
 
 async function backupInS3(account: Account): Promise<void> {
   await logs(account.instance(1), /Success: s3:\/\/backups\/orders has the backup .* passed a restore test/)
+}
+
+async function safeByDefault({ instances, client }: Account, t: TestContext): Promise<void> {
+  await checkDefaults(t, ofInit(await onHosts(instances, client, RAFT)))
 }
 
 async function noSecretShows(account: Account): Promise<void> {
@@ -188,9 +194,10 @@ async function allVolumesLost(account: Account): Promise<void> {
   await shows(account.instance(2), backUp, /Success/)
 }
 
-const CASES: readonly (readonly [string, (account: Account) => Promise<void>])[] = [
+const CASES: readonly (readonly [string, (account: Account, t: TestContext) => Promise<void>])[] = [
   ['three members come up, and the health checks find the primary and the replicas', threeMembers],
   ['the cluster stores a backup in S3, and the backup passes a restore test', backupInS3],
+  ['the cluster is safe by default', safeByDefault],
   ['no secret appears in a log, in the EC2 user data or in the arguments of the aws command', noSecretShows],
   [
     'after a reboot the agent starts only once its data volume is mounted, and mounting it needs no call to AWS',
@@ -223,8 +230,8 @@ test("the AWS template's user data, on local hosts", { skip: withoutS3 }, async 
   let hasFailed = false
   for (const [title, run] of CASES) {
     if (hasFailed) break
-    await t.test(title, () =>
-      run(account).catch(async (error: unknown) => {
+    await t.test(title, (one) =>
+      run(account, one).catch(async (error: unknown) => {
         hasFailed = true
         const script = 'hostname; journalctl -u matriarch -u matriarch-aws -o cat -n 30'
         const said = await Promise.all(account.instances.map((host) => host.tryTo(script)))

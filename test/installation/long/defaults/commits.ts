@@ -1,9 +1,8 @@
 // What a cluster does with its commits without asking: they wait for a standby, and no loss of the primary loses one.
 import assert from 'node:assert/strict'
 import { CREATE_LEDGER, READ_LEDGER, writeThrough } from '../../../harness/local-clients.ts'
-import { sleep, until } from '../../../harness/wait.ts'
-import { HEAL_MS } from '../quick-hosts.ts'
-import type { Running, Server } from './ways.ts'
+import { patiently } from '../quick-hosts.ts'
+import type { Running, Server } from './running.ts'
 
 const CLIENT = 'host=127.0.0.1 dbname=postgres user=writer password=of-the-writer'
 const PARTITION = ['INPUT ! -i lo -j DROP', 'OUTPUT ! -o lo -j DROP']
@@ -12,8 +11,7 @@ const sql = async ({ owner }: Pick<Server, 'owner'>, text: string): Promise<stri
   (await owner(`timeout 30 psql -XAtq -d postgres <<'SQL'\n${text}\nSQL`)).trim()
 
 function oneOf<T>(what: string, servers: readonly T[], holds: (server: T) => Promise<boolean>): Promise<T> {
-  return until(what, HEAL_MS, async () => {
-    await sleep(500)
+  return patiently(what, async () => {
     for (const one of servers) if (await holds(one)) return one
     return null
   })
@@ -37,8 +35,7 @@ export async function commitsWaitForAQuorum(running: Running): Promise<void> {
   const { size, isDeclared = false, isFast = false } = running
   await protectedPrimary([running], size - 1)
   const isStrict = isDeclared && size > 2
-  await until(`strict mode is ${isStrict}`, HEAL_MS, async () => {
-    await sleep(500)
+  await patiently(`strict mode is ${isStrict}`, async () => {
     return (await settings(running)).includes('\nsynchronous_mode_strict: true') === isStrict
   })
   assert.equal((await settings(running)).includes('\nfast_failover: true'), isFast)

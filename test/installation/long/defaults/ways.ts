@@ -1,74 +1,27 @@
-// Every way to get a cluster. Each sets only what it must, and returns when the cluster has a primary and a replica.
+// The ways to get a cluster. Each sets only what it must, and returns when the cluster has a primary and a replica.
+// The playbook and the AWS template are checked by their own tests.
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { parse, stringify } from 'yaml'
-import { debianArchive } from '../../../../scripts/debian.mjs'
+import { parse } from 'yaml'
 import { ManagedCluster } from '../../../harness/operator/managed-cluster.ts'
 import { kubectl, type OperatorLab, startImageLab, startOperatorLab } from '../../../harness/operator/operator-lab.ts'
-import { sleep, until } from '../../../harness/wait.ts'
+import { until } from '../../../harness/wait.ts'
 import { execute, first, archive as image, prepare } from '../../containers.ts'
 import { stepOf } from '../../documents.ts'
-import { type DebianHost, debian, Hosts } from '../../hosts.ts'
-import { Account } from '../aws-account.ts'
-import { ANSIBLE, layCheckout, prepareAnsible, typeAt } from '../control-node.ts'
+import { type DebianHost, Hosts } from '../../hosts.ts'
 import { installPatroni, START_PATRONI, startEtcd } from '../patroni-hosts.ts'
-import { CLUSTER } from '../playbook-lab.ts'
 import { HEAL_MS, hostsWithPackage, QUICK_START, start } from '../quick-hosts.ts'
+import { ofInit, onHosts, primaryAmong, RAFT, type Running, type Shell, strangerAt } from './running.ts'
 
-/** Runs a bash script. @returns what it printed, also if it failed */
-type Shell = (script: string) => Promise<string>
-
-/** A member whose host can be cut off or switched off. */
-export interface Server {
-  /** The agent's own account. */
-  readonly owner: Shell
-  /** Root with this machine's programs, in the member's network. */
-  readonly inNetwork: Shell
-  readonly cutPower: () => Promise<void>
-}
-
-export type Size = 2 | 3
-
-export interface Running {
-  readonly size: number
-  /** It is empty for the demo, whose members share one network. */
-  readonly servers: readonly Server[]
-  /** This way knows the number of members. */
-  readonly isDeclared?: true
-  readonly isFast?: boolean
-  /** The agent's own account on the primary, where `psql` and `matriarchctl` need no options. */
-  readonly owner: Shell
-  /** A host that is no member, with this machine's programs. */
-  readonly stranger: Shell
-  /** Another account on the primary's host. A container has none. */
-  readonly neighbour: Shell | null
-  /** The addresses of the built-in Raft, if the cluster uses it. */
-  readonly raft: readonly string[] | null
-  /** The database and its access rules were there before Matriarch, and so are the user's. */
-  readonly isInherited?: true
-}
-
-const { MATRIARCH_BARE_DEBIAN: bareDebian = '' } = process.env
 const MEMBERS = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' }
 const OUTSIDE = '192.0.2.21'
 const ADDRESSES = { ...MEMBERS, app1: OUTSIDE }
-const RAFT = Object.values(MEMBERS).map((address) => `${address}:2380`)
 
 const withOwnPasswords = (text: string): string => text.replaceAll('change-me-', 'own-password-')
-
-const accountOn =
-  (host: DebianHost, user: string): Shell =>
-  async (script) =>
-    (await host.tryTo(`cd /; runuser -u ${user} -- bash`, script)).output
-
-const strangerAt =
-  (host: DebianHost): Shell =>
-  async (script) =>
-    (await host.tryInNetwork(script)).output
 
 const here = (script: string, command = ['bash', '-c'], env = {}): Promise<string> =>
   new Promise((resolve) => {
@@ -83,40 +36,10 @@ function closing(t: TestContext, hosts: Hosts | string): Hosts {
   return hosts
 }
 
-const membersOf = (hosts: Hosts, size: Size = 3): readonly DebianHost[] =>
+const membersOf = (hosts: Hosts, size = 3): readonly DebianHost[] =>
   Object.keys(MEMBERS)
     .slice(0, size)
     .map((name) => hosts.get(name))
-
-const serverOn = (host: DebianHost, owner: Shell): Server => ({
-  owner,
-  inNetwork: strangerAt(host),
-  cutPower: () => host.cutPower(),
-})
-
-/** What `matriarch init` chooses. */
-const ofInit = (running: Running): Running => ({ ...running, isDeclared: true, isFast: running.size > 2 })
-
-function primaryAmong<T>(members: readonly T[], shellOf: (member: T) => Shell): Promise<T> {
-  const streams = `psql -XAtc "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"`
-  return until('a primary has all its replicas', HEAL_MS, async () => {
-    await sleep(1000)
-    for (const one of members) if ((await shellOf(one)(streams)) === `${members.length - 1}\n`) return one
-    return null
-  })
-}
-
-async function onHosts(members: readonly DebianHost[], outside: DebianHost, raft: Running['raft']): Promise<Running> {
-  const primary = await primaryAmong(members, (one) => accountOn(one, 'postgres'))
-  return {
-    size: members.length,
-    servers: members.map((host) => serverOn(host, accountOn(host, 'postgres'))),
-    owner: accountOn(primary, 'postgres'),
-    neighbour: accountOn(primary, 'nobody'),
-    stranger: strangerAt(outside),
-    raft,
-  }
-}
 
 const putFile = (host: DebianHost, text: string, path = '/etc/matriarch/patroni.yml'): Promise<string> =>
   host.do(`cat | install -o postgres -m 600 /dev/stdin ${path}`, text)
@@ -148,13 +71,13 @@ async function hostsWithEtcd(t: TestContext): Promise<Hosts> {
   return hosts
 }
 
-async function handWritten(t: TestContext, size: Size): Promise<Running> {
+async function handWritten(t: TestContext, size: number): Promise<Running> {
   const hosts = await hostsWithEtcd(t)
   for (const host of membersOf(hosts, size)) await host.do('systemctl start --no-block matriarch')
   return onHosts(membersOf(hosts, size), hosts.get('app1'), null)
 }
 
-async function migrated(t: TestContext, size: Size): Promise<Running> {
+async function migrated(t: TestContext, size: number): Promise<Running> {
   const hosts = await hostsWithEtcd(t)
   for (const host of membersOf(hosts, size)) await host.do(START_PATRONI)
   await onHosts(membersOf(hosts, size), hosts.get('app1'), null)
@@ -178,45 +101,13 @@ async function exampleFile(t: TestContext): Promise<Running> {
   return onHosts(membersOf(hosts), hosts.get('app1'), RAFT)
 }
 
-async function init(t: TestContext, size: Size): Promise<Running> {
+async function init(t: TestContext): Promise<Running> {
   const hosts = closing(t, await hostsWithPackage(ADDRESSES))
   const db1 = hosts.get('db1')
   const [command = ''] = stepOf(QUICK_START, '3. Write the files')
-  await db1.do(size === 3 ? command : command.replace('db3=', '--witness db3='))
+  await db1.do(command)
   await Promise.all(membersOf(hosts).map((host) => start(db1, host, `orders/${host.name}`)))
-  return ofInit(await onHosts(membersOf(hosts, size), hosts.get('app1'), RAFT))
-}
-
-async function playbook(t: TestContext): Promise<Running> {
-  const hosts = closing(t, await Hosts.boot(debian(bareDebian), ADDRESSES))
-  const home = mkdtempSync(join(tmpdir(), 'matriarch-ansible-'))
-  t.after(() => rmSync(home, { recursive: true, force: true }))
-  layCheckout(home)
-  await prepareAnsible(home, hosts, ANSIBLE.newest)
-  const inventory = parse(stepOf(QUICK_START, '## Three commands', 'yaml').join(''))
-  writeFileSync(join(home, 'inventory.yml'), stringify(inventory))
-  await hosts.get('db1').do('mkdir /srv/backups')
-  const { status, output } = await typeAt(hosts.get('app1'), home, CLUSTER)
-  if (status !== 0) throw new Error(output.slice(-5000))
   return ofInit(await onHosts(membersOf(hosts), hosts.get('app1'), RAFT))
-}
-
-async function awsTemplate(t: TestContext): Promise<Running> {
-  const spare = { host1: '192.0.2.101', host2: '192.0.2.102', host3: '192.0.2.103' }
-  const account = new Account(
-    closing(t, await Hosts.boot(debian(debianArchive('trixie')), { client: OUTSIDE, ...spare })),
-  )
-  t.after(() => account.close())
-  await account.open()
-  for (const member of [1, 2, 3]) await account.newVolume(member)
-  await Promise.all([1, 2, 3].map((member) => account.launch(member)))
-  // The first start restarts the members for the backups.
-  for (const host of account.instances)
-    await until(`${host.name} is set up`, 3 * HEAL_MS, async () => {
-      await sleep(2000)
-      return /SubState=dead/.test(await host.do('systemctl show matriarch-aws -p SubState'))
-    })
-  return ofInit(await onHosts(account.instances, account.client, RAFT))
 }
 
 async function adopted(t: TestContext): Promise<Running> {
@@ -247,10 +138,9 @@ async function compose(t: TestContext): Promise<Running> {
   const hosts = closing(t, await Hosts.boot({ archive: image, prepare, first: command, isUp: null }, ADDRESSES))
   const ownerOf = (container: DebianHost) => (script: string) => execute(container, `{ ${script}\n} 2>&1 || true`)
   const primary = await primaryAmong(membersOf(hosts), ownerOf)
-  const servers = membersOf(hosts).map((container) => serverOn(container, ownerOf(container)))
   return {
     size: 3,
-    servers,
+    servers: [],
     owner: ownerOf(primary),
     neighbour: null,
     stranger: strangerAt(hosts.get('app1')),
@@ -258,43 +148,32 @@ async function compose(t: TestContext): Promise<Running> {
   }
 }
 
-async function inPods({ lab }: OperatorLab, cluster: string, size: Size): Promise<Running> {
+async function inPods({ lab }: OperatorLab, cluster: string): Promise<Running> {
   const ownerOf = (pod: string) => async (script: string) => {
     const command = `export PGHOST=/run/postgresql PGUSER=postgres; { ${script}\n} 2>&1 || true`
     const shell = ['env', '--chdir=/', 'setpriv', '--reuid=101', '--regid=103', '--clear-groups', 'bash', '-c', command]
     return (await lab.container(pod).run(shell, HEAL_MS)) ?? ''
   }
-  const pods = Array.from({ length: size }, (_, ordinal) => `${cluster}-${ordinal}`)
-  const servers = pods.map(
-    (pod): Server => ({
-      owner: ownerOf(pod),
-      inNetwork: (script) =>
-        here(script, ['ip', 'netns', 'exec', lab.nodes.pod(pod)?.host.namespace ?? '', 'bash', '-c']),
-      cutPower: async () => lab.container(pod).signal('SIGKILL'),
-    }),
-  )
+  const pods = [0, 1, 2].map((ordinal) => `${cluster}-${ordinal}`)
   const owner = ownerOf(await primaryAmong(pods, ownerOf))
-  return { size, servers, isFast: size > 2, owner, neighbour: null, stranger: here, raft: null }
+  return { size: 3, servers: [], isFast: true, owner, neighbour: null, stranger: here, raft: null }
 }
 
-async function operator(t: TestContext, size: Size): Promise<Running> {
+async function operator(t: TestContext): Promise<Running> {
   const place = await startOperatorLab()
   t.after(() => place.close())
-  const manifest = readFileSync('examples/operator/minimal-cluster.yaml', 'utf8').replace(
-    'Instances: 3',
-    `Instances: ${size}`,
-  )
+  const manifest = readFileSync('examples/operator/minimal-cluster.yaml', 'utf8')
   await kubectl(place.lab.api, ['apply', '-f', '-'], manifest.replace("version: '17'", `version: '${place.major}'`))
   await new ManagedCluster(place.lab, 'orders').settled()
-  return { ...(await inPods(place, 'orders', size)), isDeclared: true }
+  return { ...(await inPods(place, 'orders')), isDeclared: true }
 }
 
-async function kubernetesExample(t: TestContext, size: Size): Promise<Running> {
+async function kubernetesExample(t: TestContext): Promise<Running> {
   const place = await startImageLab()
   t.after(() => place.close())
-  const example = readFileSync('examples/kubernetes/cluster.yaml', 'utf8').replace('replicas: 3', `replicas: ${size}`)
+  const example = readFileSync('examples/kubernetes/cluster.yaml', 'utf8')
   await place.lab.apply(withOwnPasswords(example))
-  return { ...(await inPods(place, 'demo', size)), isFast: true }
+  return inPods(place, 'demo')
 }
 
 /** The demo listens only on loopback, so its stranger is another account. */
@@ -327,21 +206,20 @@ async function demo(t: TestContext): Promise<Running> {
   }
 }
 
-type Way = (t: TestContext, size: Size) => Promise<Running>
-
-/** The other ways have three members, or two that are their own DCS and so cannot fail over. */
-export const WITH_TWO_MEMBERS: readonly Way[] = [handWritten, migrated, init, operator, kubernetesExample]
+interface Way {
+  readonly make: (t: TestContext) => Promise<Running>
+  /** Its primary is also cut off and switched off: once with fast failover in strict mode on Raft, and once with neither on etcd. */
+  readonly hasFaults?: true
+}
 
 export const WAYS: Readonly<Record<string, Way>> = {
-  'a hand-written file': handWritten,
-  'a migration from Patroni': migrated,
-  'examples/patroni.yml': exampleFile,
-  'matriarch init': init,
-  'the playbook': playbook,
-  'the AWS template': awsTemplate,
-  'matriarch adopt': adopted,
-  'the image with examples/compose.yaml': compose,
-  'the operator': operator,
-  'examples/kubernetes': kubernetesExample,
-  'the demo': demo,
+  'a hand-written file': { make: (t) => handWritten(t, 2), hasFaults: true },
+  'a migration from Patroni': { make: (t) => migrated(t, 2) },
+  'examples/patroni.yml': { make: exampleFile },
+  'matriarch init': { make: init, hasFaults: true },
+  'matriarch adopt': { make: adopted },
+  'the image with examples/compose.yaml': { make: compose },
+  'the operator': { make: operator },
+  'examples/kubernetes': { make: kubernetesExample },
+  'the demo': { make: demo },
 }
