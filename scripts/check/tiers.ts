@@ -266,26 +266,19 @@ export const TABLE: readonly Row[] = [
     suite: 'installation',
     tier: 'long',
     files: ['test/installation/long/defaults/*'],
-    // Only the AWS template runs on Debian 13, so the later need chooses Debian 12 for the others.
-    needs: [...NEWER_HOSTS, ...HOSTS, ...PODS, 'bare Debian hosts', 'Ansible', 'Patroni', 'SeaweedFS'],
-  },
-  {
-    suite: 'installation',
-    tier: 'long',
-    files: ['test/installation/long/ansible-debian-13'],
-    needs: [...HOSTS, 'bare Debian 13 hosts', 'Ansible'],
+    needs: [...HOSTS, ...PODS, 'Patroni'],
   },
   {
     suite: 'installation',
     tier: 'long',
     files: ['test/installation/long/ansible-applications*'],
-    needs: [...HOSTS, 'bare Debian hosts', 'Ansible', 'Redmine and Django'],
+    needs: [...HOSTS, 'bare Debian 13 hosts', 'Ansible', 'Redmine and Django'],
   },
   {
     suite: 'installation',
     tier: 'long',
     files: ['test/installation/long/ansible*'],
-    needs: [...HOSTS, 'bare Debian hosts', 'Ansible', 'Debian updates', 'newer PgBouncer', 'SeaweedFS'],
+    needs: [...HOSTS, 'bare Debian hosts', 'Ansible', 'Debian updates', 'SeaweedFS'],
   },
   { suite: 'installation', tier: 'long', files: ['test/installation/long/**'], needs: [...HOSTS, 'Debian updates'] },
   {
