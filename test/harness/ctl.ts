@@ -1,6 +1,8 @@
 import { spawn } from 'node:child_process'
+import { join } from 'node:path'
 import type { Cluster } from './cluster.ts'
 import { serverUser } from './server-user.ts'
+import { countProgram } from './wait.ts'
 
 export interface CtlResult {
   readonly code: number | null
@@ -35,13 +37,16 @@ export function run(
   options: RunOptions = {},
 ): Promise<CtlResult> {
   const user = serverUser()
+  // The cache saves a third of each start of matriarchctl.
+  const cache = program === cluster.programs.ctl && { NODE_COMPILE_CACHE: join(cluster.folder, 'compile-cache') }
   const child = spawn(program, args, {
     cwd: cluster.folder,
-    env: { ...process.env, MATRIARCH_NODE: cluster.programs.node, HOME: cluster.folder, ...options.env },
+    env: { ...process.env, MATRIARCH_NODE: cluster.programs.node, HOME: cluster.folder, ...cache, ...options.env },
     timeout: options.limitMs ?? 60_000,
     killSignal: 'SIGKILL',
     ...(user ? { uid: user.uid, gid: user.gid } : {}),
   })
+  countProgram()
   let stdout = ''
   let stderr = ''
   child.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()))

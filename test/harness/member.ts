@@ -278,6 +278,7 @@ export function memberConfig(place: MemberPlace, options: ConfigOptions): Config
   const { timing, store } = options
   const { address } = place.host
   const clients = place.host.namespace === null ? `${address}/32` : 'samenet'
+  const noSync = options.parameters?.['fsync'] === undefined ? ['no-sync'] : []
   return {
     scope: place.scope,
     name: place.name,
@@ -298,7 +299,7 @@ export function memberConfig(place: MemberPlace, options: ConfigOptions): Config
         postgresql: { use_pg_rewind: true, parameters: { wal_log_hints: 'on', shared_buffers: '16MB' } },
         ...options.dcs,
       },
-      initdb: [{ encoding: 'UTF8' }, 'data-checksums'],
+      initdb: [{ encoding: 'UTF8' }, 'data-checksums', ...noSync],
     },
     postgresql: {
       listen: `${address}:${place.pgPort}`,

@@ -4,13 +4,26 @@ import { setTimeout as sleep } from 'node:timers/promises'
 /** The polling interval. The processes under test send no event when a condition comes true. */
 const LOOK_EVERY_MS = 30
 const PAUSE_MAX_MS = 500
+const PROGRAM_PAUSE_MAX_MS = 2000
 
 /**
  * A probe that logs in at several servers would take most of a CPU from the cluster that it waits for. So a slow probe is followed by a longer
  * pause, which delays the end of a wait by a tenth at most.
  */
 function pauseMs(probeMs: number, waitedMs: number): number {
-  return Math.max(LOOK_EVERY_MS, Math.min(3 * probeMs, waitedMs / 10, PAUSE_MAX_MS))
+  return Math.max(LOOK_EVERY_MS, Math.min(10 * probeMs, waitedMs / 10, PAUSE_MAX_MS))
+}
+
+/** A run of matriarchctl costs as much CPU as an idle cluster uses in two seconds, so a probe that starts a program is repeated less often. */
+function pauseAfterProgramMs(waitedMs: number): number {
+  return Math.max(PAUSE_MAX_MS, Math.min(waitedMs / 3, PROGRAM_PAUSE_MAX_MS))
+}
+
+let programs = 0
+
+/** Tells `until` that its probe has started a program. */
+export function countProgram(): void {
+  programs += 1
 }
 
 const cancellation = new AsyncLocalStorage<AbortSignal>()
@@ -35,7 +48,7 @@ export async function until<T>(
   for (;;) {
     const signal = cancellation.getStore()
     if (signal?.aborted) throw new Error(`${String(signal.reason)}, while it waited until ${what}`)
-    const askedAt = performance.now()
+    const [askedAt, programsBefore] = [performance.now(), programs]
     try {
       const answer = await probe()
       if (answer !== null && answer !== undefined && answer !== false) return answer
@@ -49,7 +62,8 @@ export async function until<T>(
         `not within ${limitMs / 1000} s: ${what} (last: ${last instanceof Error ? last.message : String(last)})`,
       )
     }
-    await sleep(pauseMs(now - askedAt, now - startedAt))
+    const waitedMs = now - startedAt
+    await sleep(programs === programsBefore ? pauseMs(now - askedAt, waitedMs) : pauseAfterProgramMs(waitedMs))
   }
 }
 
