@@ -46,7 +46,7 @@ const SETTINGS_FILE = 'postgresql.auto.conf'
  */
 const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster before)/
 
-/** What pg_upgrade requires the new cluster to share with the old one. */
+/** What the new cluster has to share with the old one. */
 type InitdbFacts = s.Output<typeof InitdbFacts>
 export const InitdbFacts = s.lazy(() => {
   const text = s.or(s.anyText, '')
@@ -55,6 +55,8 @@ export const InitdbFacts = s.lazy(() => {
     /** The bootstrap superuser. */
     superuser: text,
     hasChecksums: s.flag,
+    /** The owner's group may read the data directory, as backup tools under another account do. */
+    hasGroupAccess: s.flag,
     segmentMegabytes: text,
     encoding: text,
     template0: s.object({
@@ -70,6 +72,7 @@ export const InitdbFacts = s.lazy(() => {
 export const INITDB_FACTS_SQL = `SELECT json_build_object(
   'superuser', (SELECT rolname FROM pg_catalog.pg_roles WHERE oid = 10),
   'has_checksums', current_setting('data_checksums') = 'on',
+  'has_group_access', current_setting('data_directory_mode') = '0750',
   'segment_megabytes', (SELECT bytes_per_wal_segment / 1048576 FROM pg_catalog.pg_control_init()),
   'encoding', pg_catalog.pg_encoding_to_char(encoding),
   'template0', to_json(pg_database.*))
@@ -165,7 +168,7 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
 }
 
 function initdbOptions(
-  { hasChecksums, segmentMegabytes, encoding, template0 }: InitdbFacts,
+  { hasChecksums, hasGroupAccess, segmentMegabytes, encoding, template0 }: InitdbFacts,
   { major }: Installation,
 ): readonly string[] {
   const { datcollate, datctype, datlocprovider, datlocale, daticulocale } = template0
@@ -179,6 +182,7 @@ function initdbOptions(
     `--lc-ctype=${datctype}`,
     `--wal-segsize=${segmentMegabytes}`,
     ...(provider === 'libc' ? [] : [`--locale-provider=${provider}`, `--${provider}-locale=${locale}`]),
+    ...(hasGroupAccess ? ['--allow-group-access'] : []),
     // From PostgreSQL 18 on, initdb enables checksums by default.
     ...(hasChecksums ? ['--data-checksums'] : major >= 18 ? ['--no-data-checksums'] : []),
   ]
