@@ -31,7 +31,8 @@ const never = new AbortController().signal
 export async function findCluster(fileDocument: JsonObject): Promise<FoundCluster> {
   const document = await withSecrets(fileDocument)
   const view = await readStore(document)
-  const leader = view.members.find(({ name }) => name === view.leader?.name)
+  // A leader that has published no address counts as none, because an empty host would mean this host.
+  const leader = view.members.find(({ name, data }) => name === view.leader?.name && data.connUrl !== null)
   const addressOf = (url: string | null): { host: string; port: string } => {
     const found = parseConninfo(url ?? '')
     return { host: found?.['host'] ?? '', port: found?.['port'] ?? '5432' }
