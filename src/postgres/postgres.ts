@@ -141,7 +141,7 @@ function createPorts(context: Context) {
   }
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files }, hooks)
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
-  const walKeeper = new WalKeeper(parts)
+  const walKeeper = new WalKeeper({ ...parts, backlog })
   const slots = new ServerSlots({ ...parts, unrecordedSlots, givenUp: walKeeper })
   return {
     postgres: server,

@@ -6,6 +6,7 @@ import { parseBool } from '../../cluster/text/values.ts'
 import { COMMAND_LINE_PARAMETERS } from '../../config/enforced-parameters.ts'
 import type { Config } from '../../config/types.ts'
 import { appendFile } from '../../files/write.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { Listening } from '../connection/local-address.ts'
@@ -23,7 +24,8 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import { ANSWER_MS, type BinaryFacts, binaryFacts } from '../tools/binary-facts.ts'
 import type { CallbackRunner } from '../tools/callbacks.ts'
-import { dataDirectoryVersion, majorOf, type ServerVersion } from '../version.ts'
+import { dataDirectoryVersion, majorNumber, majorOf, type ServerVersion } from '../version.ts'
+import { KEEP_ALL, keepsAllWal, walKeepParameter } from '../wal/keep-all.ts'
 import { InstalledVersion } from './checks/installed-version.ts'
 import { LastGoodParameters } from './checks/last-good.ts'
 import { SettingTrials } from './checks/trials.ts'
@@ -355,7 +357,11 @@ export class ConfigurationFiles {
   ): Promise<readonly SettingVerdict[]> {
     const version = await this.exactVersion(signal)
     // A custom bootstrap's temporary access rules must apply even if the user's `hba_file` names another file.
-    const forced = { ...this.state.forcedForSlots, ...(this.state.customBootstrap && { hba_file: null }) }
+    const forced = {
+      ...this.state.forcedForSlots,
+      ...(this.state.customBootstrap && { hba_file: null }),
+      ...((await this.#mustKeepAllWal()) && { [this.#walKeepParameter]: KEEP_ALL }),
+    }
     const wanted = [...new Map([...withParameters(parameters, forced), ...(this.state.recovery ?? [])]).values()]
     const configured = parametersFrom(this.config(role).postgresql.parameters)
     // Two settings get no trial by the `postgres` program: the standby names that the agent has chosen itself, because that would delay a failover,
@@ -370,6 +376,20 @@ export class ConfigurationFiles {
     for (const { warning } of verdicts)
       if (warning && !earlierWarnings.includes(warning)) this.#parts.log.warning(warning)
     return verdicts
+  }
+
+  get #walKeepParameter(): string {
+    return walKeepParameter(majorNumber(this.majorVersion))
+  }
+
+  async #mustKeepAllWal(): Promise<boolean> {
+    return Boolean(this.state.recovery) && (await keepsAllWal(walFolder(this.dataDir)))
+  }
+
+  /** Whether postgresql.conf still keeps all WAL for the sake of segments that have been archived since (keep-all.ts). */
+  async isWalKeptNeedlessly(): Promise<boolean> {
+    const keepsAll = (parameters: Parameters): boolean => valueOf(parameters, this.#walKeepParameter) === KEEP_ALL
+    return keepsAll(this.state.written) && !keepsAll(this.inForce.parameters) && !(await this.#mustKeepAllWal())
   }
 
   /** Writes postgresql.conf, as far as a pause or a manual recovery permits that for this `reason`. */

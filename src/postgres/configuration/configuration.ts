@@ -244,6 +244,7 @@ export class Configuration implements ServerConfiguration {
     // The placeholder depends on the role, so it is checked only while the recorded role agrees with the server's answer.
     if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#updatePlaceholder(signal)
     if (!this.#state.postponed) await this.#drift.check(seen, this.#recovery.isKeptInPause, signal)
+    if (!this.#state.postponed && (await this.#files.isWalKeptNeedlessly())) await this.#writeAndReload(signal)
     if (!this.#state.postponed && loadedAt !== null) await this.#checkCommitWait(loadedAt, signal)
     await this.#checkAfterReload(loadedAt, signal)
     const { edits, inForce } = this.#files

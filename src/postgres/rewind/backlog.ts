@@ -1,6 +1,7 @@
 /**
  * The backlog is the WAL that a primary had not archived when it stopped. pg_rewind deletes it, and a standby recycles it without archiving it, so
  * PITR could not pass that point. The agent therefore archives it first, or copies it out of `pg_wal` and archives it from there (wal-copies.ts).
+ * What cannot be copied stays in `pg_wal` (keep-all.ts), from where `WalKeeper` archives it.
  *
  * Invariant: a segment in `pg_wal` loses its `.ready` mark only when the archive has it, or when a copy has the mark instead.
  */
@@ -15,6 +16,7 @@ import { peekClusterState } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
 import { archiveCommand, archiveReadySegments, archiveStatusPath, rangeText, readySegments } from '../wal/archive.ts'
+import { setKeepsAllWal } from '../wal/keep-all.ts'
 import { UnarchivedReport } from './unarchived-report.ts'
 import { type CopiesParts, WalCopies } from './wal-copies.ts'
 
@@ -24,7 +26,7 @@ export interface BacklogParts extends CopiesParts, Pick<Context, 'problems'> {
 
 /** Archiving before a start gets little time, because the server stays down meanwhile and the cluster may need it. */
 const BEFORE_START_MS = 5000
-/** After this time the standby starts, and the copying goes on beside it. */
+/** The start waits for the copying, because ALTER SYSTEM can override what keeps the WAL. After this time the copying goes on beside the standby. */
 const COPY_BEFORE_START_MS = 10_000
 /** The limit for one attempt to copy. The next attempt continues where this one ended. */
 const COPY_MS = 600_000
@@ -67,10 +69,12 @@ export class ArchiveBacklog {
     if (await dataDirectory.hasBackupLabel()) return
     const remaining = await this.#archiveWithin(BEFORE_START_MS, signal)
     if (remaining.length === 0 || signal.aborted) return
-    // A standby recycles WAL only at its restartpoints, so the copying usually stays ahead.
+    await setKeepsAllWal(this.#wal, true).catch((error: unknown) =>
+      log.error(`PostgreSQL may recycle its unarchived WAL before that is saved: ${errorText(error)}`),
+    )
     const abort = new AbortController()
     const ended = this.#copy(remaining, AbortSignal.any([abort.signal, server.watchSignal]))
-    this.#copying = { abort, ended }
+    this.#copying = { abort, ended: ended.finally(() => (this.#copying = null)) }
     // Without an upstream the start does not wait for the copying, because the cluster may need this member as its leader. After a clean shutdown it
     // has no WAL to replay or receive, so it recycles no segment meanwhile.
     if (!hasUpstream && state === 'shut down') return
@@ -79,6 +83,10 @@ export class ArchiveBacklog {
     )
     if (!isDone)
       log.warning(`The server starts while its unarchived WAL is still being copied: ${rangeText(remaining)}`)
+  }
+
+  get isCopying(): boolean {
+    return this.#copying !== null
   }
 
   /** Archives the backlog of the stopped server, or copies it for later. @returns why some of the backlog is still only in `pg_wal` */

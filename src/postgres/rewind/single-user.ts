@@ -10,9 +10,7 @@ import { exists, mainFilePath } from '../files.ts'
 import { fatalLine } from '../server-log/fatal-line.ts'
 import { splitShellWords } from '../tools/shell-words.ts'
 import { dataDirectoryVersion, majorNumber } from '../version.ts'
-
-/** The greatest `wal_keep_size` that every build accepts, in MB. Used as `wal_keep_segments` before PostgreSQL 13, it keeps even more WAL. */
-const KEEP_ALL = 2 ** 21 - 1
+import { KEEP_ALL, walKeepParameter } from '../wal/keep-all.ts'
 
 interface CrashedServer {
   readonly dataDir: string
@@ -37,7 +35,7 @@ export function singleUserArguments({ dataDir, major, lastStart, configFile }: C
     ...(configFile === null ? {} : { config_file: configFile }),
     ...singleUserSettings(major),
     // The checkpoints would recycle segments that pg_rewind reads, and that hold the diverged commits.
-    [major >= 13 ? 'wal_keep_size' : 'wal_keep_segments']: KEEP_ALL,
+    [walKeepParameter(major)]: KEEP_ALL,
     // With archiving on, the shutdown ends the last segment and marks it as ready. No archiver runs in single-user mode, so archive_command is never
     // called.
     archive_mode: 'on',

@@ -31,7 +31,7 @@ export interface CopiesParts extends Pick<Context, 'config' | 'commands' | 'cloc
 
 /** The limit for one segment can be generous, because nothing waits for this archiving. */
 const ARCHIVE_MS = 300_000
-/** One segment that the archive refuses must not hold up the others. */
+/** A pass ends after this many refusals, because the whole archive is probably down. The next pass begins with the segment after them. */
 const FAILURES_IN_ONE_PASS = 3
 const FIRST_PAUSE_MS = 1000
 /** The copies are offered again after this pause at the latest, so that a repaired archive soon gets them. */
@@ -51,6 +51,7 @@ export class WalCopies {
   readonly #report: (left: Unarchived) => void
   #isArchiving = false
   #isPassRequested = false
+  #lastRefused = ''
 
   constructor(parts: CopiesParts, report: (left: Unarchived) => void) {
     this.#parts = parts
@@ -147,10 +148,13 @@ export class WalCopies {
       await checkOwnFolder(folder, 'write')
       const command = await archiveCommand(this.#parts, signal)
       let failures = 0
-      for (const name of names) {
+      const isAfterRefused = (name: string): boolean => name > this.#lastRefused
+      for (const name of [...names.filter(isAfterRefused), ...names.filter((one) => !isAfterRefused(one))]) {
         const hasCopy = await exists(join(folder, name))
         if (await this.#archiveOrFind(hasCopy ? command : null, folder, name, signal)) continue
-        if (hasCopy && ++failures >= FAILURES_IN_ONE_PASS) break
+        if (!hasCopy || ++failures < FAILURES_IN_ONE_PASS) continue
+        this.#lastRefused = name
+        break
       }
       return (await readySegments(folder)).length === 0
     } finally {
@@ -177,7 +181,7 @@ export class WalCopies {
       (await withBudget(clock, ARCHIVE_MS, signal, (budget) =>
         archiveSegment(this.#parts, command, name, budget.signal, folder),
       ))
-    if ((command === null || failure !== null) && !(await this.#isInArchive(folder, name, signal))) {
+    if ((command === null || failure !== null) && !(await this.isInArchive(folder, name, signal))) {
       if (failure) log.warning(failure)
       return false
     }
@@ -188,13 +192,13 @@ export class WalCopies {
   }
 
   /** Another member, or a call that was cut off, may have archived the segment already, and many archive commands fail for a file that exists. */
-  async #isInArchive(folder: string, name: string, signal: AbortSignal): Promise<boolean> {
+  async isInArchive(folder: string, name: string, signal: AbortSignal): Promise<boolean> {
     const command = this.#parts.server.state === 'running' ? this.restoreCommand : null
     if (command === null) return false
     const copy = join(folder, name)
     const matchesCopy = async (path: string): Promise<boolean> =>
       !(await exists(copy)) || (await digest(path)) === (await digest(copy))
-    const fetched = await fetchFromArchive(this.#parts, { command, name }, matchesCopy, signal)
+    const fetched = await fetchFromArchive(this.#parts, { command, name, place: folder }, matchesCopy, signal)
     return fetched.kind === 'delivered' && fetched.value
   }
 }

@@ -14,7 +14,8 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import type { GivenUpSlots } from '../slots/gaps.ts'
 import { isGapAcknowledged } from '../slots/gaps.ts'
-import { archiveReadySegments } from '../wal/archive.ts'
+import { archiveReadySegments, type SegmentCopyOptions } from '../wal/archive.ts'
+import { keepsAllWal, setKeepsAllWal } from '../wal/keep-all.ts'
 import {
   firstUnarchived,
   least,
@@ -73,6 +74,10 @@ export interface WalSample extends Pick<WalDisk, 'freeBytes' | 'totalBytes'> {
 type Parts = Pick<Context, 'clock' | 'log' | 'problems' | 'config' | 'commands'> & {
   readonly server: Pick<WatchedServer, 'state' | 'role'>
   readonly sql: Pick<SqlSessions, 'connector' | 'superuserKeywords' | 'checkpoint'>
+  readonly backlog: {
+    readonly isCopying: boolean
+    readonly copies: { isInArchive(folder: string, name: string, signal: AbortSignal): Promise<boolean> }
+  }
 }
 
 /** The highest assumed rate of WAL. The next check of the disk comes before WAL at this rate could use up the free space. */
@@ -156,6 +161,7 @@ export class WalKeeper implements GivenUpSlots {
       host.onSample(null)
       return Number.POSITIVE_INFINITY
     }
+    const keepsAll = await this.#archiveKeptWal(disk, host)
     const walBytes = disk.segments.length * disk.segmentBytes
     const reserved = await reserveBytes(this.#directory)
     const threshold = freeSpaceThreshold(host.cluster().settings.minFreeWalBytes, disk)
@@ -165,7 +171,7 @@ export class WalKeeper implements GivenUpSlots {
     const isWalLarge = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
     if (!isWalLarge) this.#reset()
     if (this.#retention && server.state !== 'running') this.#retention = { ...this.#retention, roomBytes: null }
-    const verdict = isWalLarge && server.state === 'running' ? await this.#reclaimSpace(disk, host) : null
+    const verdict = isWalLarge && server.state === 'running' ? await this.#reclaimSpace(disk, host, keepsAll) : null
     host.onSample({ ...disk, walBytes, reserveBytes: reserved, retention: this.#retention })
     const hasArchivedWhatItCan = this.#hasArchivedWhatItCan
     this.#hasArchivedWhatItCan = false
@@ -174,6 +180,22 @@ export class WalKeeper implements GivenUpSlots {
       this.#keepReserve(disk, reserved)
     if (verdict?.needsCheckpoint) this.#checkpoint(disk, host.signal)
     return disk.freeBytes
+  }
+
+  /**
+   * Archives the WAL for which a former primary keeps all of its WAL (keep-all.ts), and ends that once none waits, or an archiver has taken over.
+   * @returns whether all WAL is still kept
+   */
+  async #archiveKeptWal(disk: WalDisk, host: WalKeeperHost): Promise<boolean> {
+    if (!(await keepsAllWal(this.#directory))) return false
+    if (this.#parts.server.state !== 'running' || this.#parts.backlog.isCopying) return true
+    if (this.#hasArchiver || (await firstUnarchived(this.#directory, disk)) === null) {
+      await setKeepsAllWal(this.#directory, false)
+      host.wake()
+      return false
+    }
+    this.#archiveInBackground(host)
+    return true
   }
 
   #reset(): void {
@@ -190,11 +212,12 @@ export class WalKeeper implements GivenUpSlots {
    * Asks the server what retains WAL, and gives up the slots that the verdict names. On a primary, an expendable slot goes only after its gap is
    * recorded in the DCS or acknowledged. Returns `null` if the server does not answer.
    */
-  async #reclaimSpace(disk: WalDisk, host: WalKeeperHost): Promise<WalVerdict | null> {
+  async #reclaimSpace(disk: WalDisk, host: WalKeeperHost, keepsAll: boolean): Promise<WalVerdict | null> {
     const outcome = await this.#query(WAL_USERS, [], host.signal)
     // A server that does not answer is not reported here, because the HA cycle does that.
     if (outcome.kind !== 'rows' || !outcome.rows[0]) return null
-    const users = readWalUsers(outcome.rows[0])
+    // The agent's own `wal_keep_size` is no cause, because it only stands in for the archiver.
+    const users = { ...readWalUsers(outcome.rows[0]), ...(keepsAll && { keepBytes: 0 }) }
     // These say for how long each slot has not advanced.
     const standstills = this.#slotStandstills.sample(users, this.#parts.clock.now())
     const unarchived = await firstUnarchived(this.#directory, disk)
@@ -288,11 +311,7 @@ export class WalKeeper implements GivenUpSlots {
   ): Promise<void> {
     const cluster = host.cluster()
     const unarchived = await firstUnarchived(this.#directory, disk)
-    if (unarchived !== null && !this.#hasArchiver && !hasArchivedWhatItCan) {
-      if (cluster.settings.paused || host.isRepairing()) return
-      // The checks go on while archive_command takes its time.
-      return void this.#attemptRemedy('Archiving the WAL of the stopped primary', () => this.#archive(host))
-    }
+    if (unarchived !== null && !this.#hasArchiver && !hasArchivedWhatItCan) return this.#archiveInBackground(host)
     // Once the agent has archived what it can, the rest does not count as retained. With `archive_library` only a running server can archive it, and
     // that server needs the reserve to start.
     const facts = this.#lastFacts && {
@@ -327,11 +346,21 @@ export class WalKeeper implements GivenUpSlots {
     )
   }
 
+  /** The checks go on while archive_command takes its time. */
+  #archiveInBackground(host: WalKeeperHost): void {
+    if (host.cluster().settings.paused || host.isRepairing()) return
+    void this.#attemptRemedy('Archiving the WAL of the stopped primary', () => this.#archive(host))
+  }
+
   /** Runs `archive_command` in place of the archiver. Returns why it has not archived everything, or `null`. */
   async #archive({ signal, isRepairing }: WalKeeperHost): Promise<string | null> {
     const shouldContinue = (): boolean => !this.#hasArchiver && !isRepairing()
-    // The temporary directory may be on the disk that is full.
-    const snapshots = { places: scratchDirectories(), mayReadInPlace: () => this.#parts.server.state !== 'running' }
+    const snapshots: SegmentCopyOptions = {
+      // The temporary directory may be on the disk that is full.
+      places: scratchDirectories(),
+      mayReadInPlace: () => this.#parts.server.state !== 'running',
+      isInArchive: (folder, name) => this.#parts.backlog.copies.isInArchive(folder, name, signal),
+    }
     const isDone = await withBudget(this.#parts.clock, REMEDY_LIMIT_MS, signal, (budget) =>
       archiveReadySegments(this.#parts, budget.signal, shouldContinue, snapshots),
     )

@@ -4,6 +4,7 @@ import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statfsSync } from 
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { Cluster } from '../../harness/cluster.ts'
+import { ctl } from '../../harness/ctl.ts'
 import type { Member } from '../../harness/member.ts'
 import { giveTo, serverUser } from '../../harness/server-user.ts'
 import { command as shell } from '../../harness/shell.ts'
@@ -130,8 +131,10 @@ test(
       await until('another member leads', FAULT_MS, async () => (await cluster.writable(FAULT_MS)) !== leader)
       await namesFirst(
         cluster,
-        /^(\w+: )?WAL is not archived.*Permission denied.*Repair the archive.*Consequences.*retains/,
+        /^(\w+: )?WAL is not archived.*Permission denied.*Repair the archive.*Consequences.*the disk of its data has/,
       )
+      // The screen has room only for the headlines of the consequences.
+      assert.match((await ctl(cluster, ['status', '--json'])).stdout, /the archiver retains \d+ MB of WAL/)
       assert.doesNotMatch((await readStatus(cluster)).text, /Lower\s+max_wal_size|take\s+a\s+new\s+backup/)
       giveTo(serverUser(), archive)
       await shell(['chmod', '755', archive])

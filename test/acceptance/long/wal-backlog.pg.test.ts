@@ -1,14 +1,16 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { constants } from 'node:fs'
-import { mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, mock, test } from 'node:test'
+import { EMPTY_VIEW } from '../../../src/cluster/keys/view.ts'
+import { clusterSettings } from '../../../src/cluster/settings/settings.ts'
 import { exists } from '../../../src/postgres/files.ts'
 import { processIds, titleOf } from '../../../src/postgres/processes/process-table.ts'
 import { readySegments } from '../../../src/postgres/wal/archive.ts'
 import type { TestMember } from '../../support/member.ts'
-import { follow, Herd, until } from '../../support/pair.ts'
+import { follow, Herd, hasReplayed, until } from '../../support/pair.ts'
 import { leaveRoot } from '../../support/postgres.ts'
 
 const never = new AbortController().signal
@@ -25,7 +27,7 @@ const COMMANDS = {
 }
 
 /** Returns a former primary that crashed with WAL segments that it could not archive, and the member that has taken over. */
-async function crashedWithBacklog() {
+async function crashedWithBacklog(moreSegments = 0) {
   const old = await herd.primary('node-1', { parameters: { archive_mode: 'on', archive_command: 'false' } })
   const archive = join(old.root, 'archive')
   await mkdir(archive)
@@ -37,6 +39,7 @@ async function crashedWithBacklog() {
   await old.configuration.apply({ force: true }, never)
   assert.equal(await current.lifecycle.promote(30_000, never), 'promoted')
   await current.sql.checkpoint(never)
+  for (let i = 0; i < moreSegments; i++) await old.ask('SELECT txid_current(), pg_switch_wal()')
   await old.ask('CREATE TABLE public.lost (i int)')
   const last = String(await old.ask('SELECT pg_walfile_name(pg_switch_wal())'))
   await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
@@ -64,6 +67,15 @@ test('a hanging archive_command does not hold up the rewind of a former primary,
   await until(async () => problem(old) === '', 'the report ends', LIMIT_MS)
   assert.deepEqual((await readdir(archive)).sort(), backlog)
   assert.ok(content.equals(await readFile(join(archive, last))))
+})
+
+test('saved segments that the archive always refuses do not keep the later ones out of it', async () => {
+  const { old, archive, backlog } = await crashedWithBacklog(3)
+  const refused = backlog.slice(0, 3)
+  await writeFile(join(old.root, 'archive.sh'), `case $(basename $1) in ${refused.join('|')}) exit 1; esac`)
+  assert.equal(await old.backlog.archiveOrCopy(never), null)
+  await until(async () => (await readdir(archive)).length === backlog.length - 3, 'the others are archived', 30_000)
+  assert.deepEqual((await readdir(archive)).sort(), backlog.slice(3))
 })
 
 test('a crash recovery in single-user mode leaves the unarchived WAL in pg_wal, marked for the archiver', async () => {
@@ -94,6 +106,52 @@ test('a former primary is allowed to start as a replica even if saving its unarc
   }
   assert.equal(await old.backlog.archiveOrCopy(never), null)
   assert.deepEqual(await readySegments(folder), backlog)
+})
+
+test('a standby keeps the WAL that it could neither archive nor save as a primary, until the archive has it', async () => {
+  const old = await herd.primary('node-1', { parameters: { archive_mode: 'on', archive_command: 'false' } })
+  const archive = join(old.root, 'archive')
+  await mkdir(archive)
+  await writeFile(join(old.root, 'archive.sh'), 'exit 1')
+  await writeFile(old.config().divergedWal.dir, 'no directory')
+  const current = await herd.replicaOf(old, 'node-2')
+  const commands = Object.entries(COMMANDS).map(([name, line]) => [name, line.replaceAll('ROOT', old.root)] as const)
+  old.change({ parameters: { archive_mode: 'on', wal_keep_size: '16MB', ...Object.fromEntries(commands) } })
+  await old.configuration.apply({ force: true }, never)
+  for (let i = 0; i < 3; i++) await old.ask('SELECT txid_current(), pg_switch_wal()')
+  await hasReplayed(current, old)
+  await old.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
+  const wal = join(old.dataDir, 'pg_wal')
+  const backlog = await readySegments(wal)
+  assert.ok(backlog.length >= 3)
+  // The new primary archives the segments that it has too, and the command refuses a second copy.
+  await copyFile(join(wal, backlog[1] ?? ''), join(archive, backlog[1] ?? ''))
+  assert.equal(await current.lifecycle.promote(30_000, never), 'promoted')
+  await follow(old, current)
+  await old.ask("SELECT pg_drop_replication_slot('node_2')")
+  const restartpoint = async (): Promise<void> => {
+    for (let i = 0; i < 3; i++) await current.ask('SELECT txid_current(), pg_switch_wal()')
+    await current.sql.checkpoint(never)
+    await hasReplayed(old, current)
+    await old.sql.checkpoint(never)
+  }
+  await restartpoint()
+  for (const name of backlog) assert.ok(await exists(join(wal, name)), `${name} is recycled`)
+
+  await rm(join(old.root, 'archive.sh'))
+  const cluster = { view: EMPTY_VIEW, settings: clusterSettings({}, old.config().timing) }
+  const host = { cluster: () => cluster, isRepairing: () => false, wake() {}, onSample() {}, signal: never }
+  await old.adopt()
+  const hasItsOwnSetting = async (): Promise<boolean> => {
+    await old.walKeeper.run(host)
+    old.sql.forgetObservation()
+    await old.sql.observe(never)
+    return (await old.ask('SHOW wal_keep_size')) === '16MB'
+  }
+  await until(hasItsOwnSetting, 'it no longer keeps all WAL', LIMIT_MS)
+  assert.deepEqual((await readdir(archive)).sort(), backlog)
+  await restartpoint()
+  for (const name of backlog) assert.ok(!(await exists(join(wal, name))), `${name} is still kept`)
 })
 
 test('a crashed primary that has no leader to follow starts without waiting for its unarchived WAL to be saved, and still has that WAL when it is promoted', async () => {

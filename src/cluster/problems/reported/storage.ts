@@ -94,7 +94,7 @@ export const STORAGE = {
       unsaved: when(
         { range: line, error: quote },
         ({ range, error }) =>
-          `WAL is neither archived nor saved (${range}): ${error}. Repair archive_command. If PostgreSQL recycles it first, the archive has a gap: take a new backup`,
+          `WAL is neither archived nor saved (${range}): ${error}. It stays in pg_wal, and can fill the disk. Repair archive_command`,
       ),
       of_former_primary: when(
         { oldest: line, error: quote },
