@@ -45,6 +45,7 @@ export interface Violation {
     | 'outage'
     | 'healing'
     | 'integrity'
+    | 'backups'
     | 'nemesis'
     | 'verdict'
   readonly text: string
@@ -155,7 +156,7 @@ function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`
 }
 
-function lostWrites(history: History, final: FinalState): ReadonlySet<Acknowledged> {
+export function lostWrites(history: History, final: FinalState): ReadonlySet<Acknowledged> {
   const inLists = new Set([...final.lists.values()].flat())
   return new Set<Acknowledged>([
     ...history.rows.filter(isAcknowledged).filter(({ id }) => !final.rows.has(id)),

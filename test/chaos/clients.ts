@@ -1,5 +1,5 @@
 import type { Member } from '../harness/member.ts'
-import type { Row, Session } from '../harness/sql.ts'
+import type { Row, ServerAddress, Session } from '../harness/sql.ts'
 import { type ClientPlan, isRefusal, QUIET, WRITE_LIMIT_MS, WritingClient } from '../harness/writing-client.ts'
 import type { Rng } from '../simulation/engine/random.ts'
 import type { Mode } from './checker.ts'
@@ -14,6 +14,7 @@ import {
   type Transfer,
   type Write,
 } from './history.ts'
+import { INTERRUPTIONS, type Interruption } from './impatience.ts'
 import { READ_ROWS } from './reads.ts'
 import { ACCOUNTS, APPLICATION, CHURN, PLACE, placeOf, STANDBYS, standbysOf } from './tables.ts'
 
@@ -24,10 +25,12 @@ const APPEND_EVERY_MS = 60
 const READ_EVERY_MS = 500
 const CHURN_EVERY_MS = 100
 const READ_NEWEST_EVERY_MS = 100
+/** The query timeout of the impatient clients. It ends long before a primary that has lost its standbys is fenced. */
+const IMPATIENCE_MS = 50
 /** Longer lists would make each append copy more and more. */
 const LIST_LENGTH = 200
 
-/** `heavy` adds bulk WAL and reads of the newest rows. It has fewer clients, which reconnect less often: each login costs TLS and SCRAM. */
+/** `heavy` adds bulk WAL, impatient clients and reads of the newest rows. It has fewer clients, which reconnect less often: each login costs TLS and SCRAM. */
 const WORKLOADS = {
   light: { ofEachKind: 2, observeEveryMs: 20, retryMs: 50, reconnectMs: 0, isApplication: false },
   heavy: { ofEachKind: 1, observeEveryMs: 50, retryMs: 400, reconnectMs: 300, isApplication: true },
@@ -43,6 +46,8 @@ export class Clients implements History {
   readonly totals: Total[] = []
   readonly streams: Stream[] = []
   readonly reads: Read[] = []
+  /** How many commits were interrupted, and how many of those PostgreSQL then reported as a success. */
+  readonly interruptions = { cancel: { sent: 0, acknowledged: 0 }, terminate: { sent: 0, acknowledged: 0 } }
   readonly #pace: (typeof WORKLOADS)[Workload]
   readonly #members: readonly Member[]
   readonly #rng: Rng
@@ -79,7 +84,11 @@ export class Clients implements History {
           work: clients.#readNewest.bind(clients),
         })
     }
-    if (workload === 'heavy') clients.#follow(CHURN_EVERY_MS, (session) => session.query(CHURN, [], LATE_MS))
+    if (workload === 'heavy') {
+      clients.#follow(CHURN_EVERY_MS, (session) => session.query(CHURN, [], LATE_MS))
+      for (const how of ['cancel', 'terminate'] as const)
+        clients.#follow(INSERT_EVERY_MS, (session, node) => clients.#insertImpatiently(session, node, how))
+    }
     for (let i = 1; i <= clients.#pace.ofEachKind; i += 1) {
       clients.#follow(INSERT_EVERY_MS, (session, node) => clients.insert(session, node, `rows${i}`))
       clients.#follow(TRANSFER_EVERY_MS, (session, node) => clients.#transfer(session, node, `bank${i}`))
@@ -156,6 +165,19 @@ export class Clients implements History {
     const write = this.#sent(client, node)
     const insert = `INSERT INTO written (id, client) VALUES ($1, $2) RETURNING ${PLACE}, ${STANDBYS}`
     await this.#record(this.rows, write, () => this.#write(session, insert, [write.id, client]))
+  }
+
+  /** Like a driver with a query timeout, this client believes a success that comes after it has given up. */
+  async #insertImpatiently(session: Session, node: string, how: Interruption): Promise<void> {
+    const server = this.#members.find(({ name }) => name === node)?.server as ServerAddress
+    let interrupted = 0
+    const timer = setTimeout(() => {
+      interrupted = 1
+      this.interruptions[how].sent += 1
+      INTERRUPTIONS[how](session, { ...server, ...APPLICATION })
+    }, IMPATIENCE_MS)
+    await this.insert(session, node, how).finally(() => clearTimeout(timer))
+    this.interruptions[how].acknowledged += interrupted
   }
 
   /** A transfer takes several statements, so that a server can go away in the middle of it. */

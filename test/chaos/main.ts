@@ -16,7 +16,7 @@ import { FAULT_NAMES, type FaultName, permittedFaults, QUICK_START_FAULTS } from
 import { DEFAULT_TIMING } from './quick-start.ts'
 import { median, reportOf, seconds } from './report.ts'
 import { runChaos } from './run.ts'
-import { runStress, type StressResult } from './stress.ts'
+import { runStress, type StressOutcome } from './stress.ts'
 
 const USAGE = `Runs three members and three etcd servers on hosts of their own (network namespaces), with clients that write and
 faults that hit them, and checks afterwards that nothing acknowledged is lost and no two members took writes at once.
@@ -34,16 +34,17 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
       --keep              keeps the logs also when nothing was wrong
       --quiet             only the result
   npm run lab -- chaos --quick-start 3 --minutes 15
-      --quick-start N     the cluster that matriarch init writes, with 3 or 5 members (quorum, embedded Raft, fast failover,
-                          ttl 30), heavy WAL and checked reads. Its further faults: ${QUICK_START_FAULTS.filter((kind) => !FAULT_NAMES.includes(kind)).join(', ')}
+      --quick-start N     the cluster that matriarch init writes by default, with 3 or 5 members and backups; heavy WAL, clients
+                          that cancel, checked reads and a restore. Its further faults: ${QUICK_START_FAULTS.filter((kind) => !FAULT_NAMES.includes(kind)).join(', ')}
       --ordinary          each round starts from an ordinary state, such as a member off or a tag, and most have maintenance
   npm run lab -- chaos --against-patroni 34 --mode sync
       --against-patroni N the same N rounds of faults against Matriarch and Patroni; ttl is 20 or more
       --first-round N     begins with this round of the seed
       --demanding-site    with PgBouncer, session defaults, triggers, subtransactions, a tablespace and rewritten files
   npm run lab -- chaos --kills 50 --freezes 50 --ttl 5
-  npm run lab -- chaos --stress 60 --ttl 10      minutes of a busy machine and a slow store: nothing may fail over
       kills and freezes the agent of the primary so many times instead, and measures
+  npm run lab -- chaos --stress 60 --quick-start 3   minutes of a busy machine and database: nothing may fail over
+  npm run lab -- chaos --stress 60 --ttl 10          minutes of a busy machine and a slow etcd
 
 Exit code: 0 nothing was wrong, 1 something was, 2 wrong usage, 3 this machine does not permit it.
 `
@@ -99,7 +100,9 @@ async function main(): Promise<number> {
   const kinds = usual.faults.filter((name) => wanted.includes(name))
   const numbers = [values.minutes, values.kills, values.freezes, values.stress, values.faults].map(Number)
   const fitsCluster =
-    quickStart === null ? !values.ordinary : [3, 5].includes(quickStart) && numbers.slice(1).every((n) => n === 0)
+    quickStart === null
+      ? !values.ordinary
+      : [3, 5].includes(quickStart) && [values.kills, values.freezes, values.faults].every((n) => Number(n) === 0)
   const fitsLayout = !values.layout || (!isComparison && numbers.slice(1, 4).every((n) => n === 0))
   const roundTripMs = Number(values['round-trip'])
   const isValid =
@@ -126,7 +129,7 @@ async function main(): Promise<number> {
     return againstPatroni({ ...common, isDemanding: values['demanding-site'] }, { ...values, ...rounds, kinds })
   const blows = [...repeat('kill', kills), ...repeat('freeze', freezes)]
   if (blows.length > 0) return tellCampaign(await runCampaign({ ...common, blows }), blows.length)
-  if (stress > 0) return tellStress(await runStress({ ...common, lengthMs: stress * 60_000 }))
+  if (stress > 0) return tellStress(await runStress({ ...common, quickStart, lengthMs: stress * 60_000 }))
   return attack(
     {
       ...common,
@@ -204,10 +207,11 @@ function tellCampaign(results: readonly BlowResult[], planned: number): number {
   return results.length === planned && results.every(({ dualMs }) => dualMs === 0) ? 0 : 1
 }
 
-function tellStress({ reigns, writes, gapMs }: StressResult): number {
+function tellStress({ reigns, writes, gapMs, load: work }: StressOutcome): number {
   say(`${writes} writes, the longest time without one ${seconds(gapMs)}; load of the machine ${load()}`)
   for (const { node, timeline, from } of reigns) say(`${node} on timeline ${timeline} from ${seconds(from)}`)
-  return reigns.length === 1 ? 0 : 1
+  if (work) say(work.text)
+  return reigns.length === 1 && work?.hasFailed !== true ? 0 : 1
 }
 
 /** ttl has to be at least loop_wait + 2 * retry_timeout. */

@@ -27,6 +27,7 @@ export type HostFiles = ReadonlyMap<string, string>
 export async function runInit(
   checkout: string,
   hosts: ReadonlyMap<string, Host>,
+  options: readonly string[],
 ): Promise<ReadonlyMap<string, HostFiles>> {
   const scratch = mkdtempSync(join(tmpdir(), 'matriarch-chaos-init-'))
   const out = join(scratch, 'chaos')
@@ -35,7 +36,9 @@ export async function runInit(
   try {
     await command([
       join(checkout, 'bin/matriarch'),
-      ...'init --cluster chaos --replication quorum --fast-failover'.split(' '),
+      'init',
+      '--cluster=chaos',
+      ...options,
       `--out=${out}`,
       `--bin-dir=${postgresBin()}`,
       `--data-dir=${DATA_DIR}`,

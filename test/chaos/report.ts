@@ -4,7 +4,7 @@ import type { RunResult } from './run.ts'
 
 /** Formats the result of a run for the user. */
 export function reportOf(result: RunResult): string {
-  const { verdict, faults, healedMs, unexpectedEnds } = result
+  const { verdict, faults, healedMs, unexpectedEnds, tally } = result
   const { violations, outages, dualWrites, reads } = verdict
   const dualMs = dualWrites.reduce((sum, { ms }) => sum + ms, 0)
   const lengths = outages.map(({ ms }) => ms)
@@ -13,6 +13,9 @@ export function reportOf(result: RunResult): string {
     ...faultTable(faults),
     `${verdict.acknowledged} writes acknowledged, ${verdict.lost} of them not there in the end`,
     ...(verdict.destroyed > 0 ? [`  ${verdict.destroyed} of these because all their copies were destroyed`] : []),
+    ...Object.entries(result.interruptions)
+      .filter(([, { sent }]) => sent > 0)
+      .map(([how, { sent, acknowledged }]) => `${sent} commits got a ${how}, and ${acknowledged} then succeeded`),
     ...(reads.onPrimaries > 0
       ? [
           `${reads.onPrimaries} reads on primaries, ${reads.staleAfterPause} stale between a pause and its guard`,
@@ -26,6 +29,9 @@ export function reportOf(result: RunResult): string {
     healedMs === null
       ? 'the members did not all stream again'
       : `all members streamed ${seconds(healedMs)} after the last fault`,
+    ...(tally.rounds > 0 ? [`${tally.neededPerson.length} of ${tally.rounds} rounds needed a person`] : []),
+    ...tally.neededPerson.map((round) => `  ${round}`),
+    ...result.backups,
     ...unexpectedEnds.map((end) => `an agent ended by itself: ${end}`),
     ...violations.map(({ rule, text }) => `VIOLATION ${rule}: ${text}`),
   ]

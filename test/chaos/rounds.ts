@@ -23,6 +23,13 @@ export interface Rounds {
   readonly nemesis: Nemesis
   readonly say: (text: string) => void
   readonly signal: AbortSignal
+  readonly tally: Tally
+}
+
+export interface Tally {
+  rounds: number
+  /** One line for each round after which the cluster did not heal without a person. */
+  readonly neededPerson: string[]
 }
 
 const HEAL_LIMIT_MS = 180_000
@@ -43,10 +50,11 @@ export async function runRounds(
     readonly isOrdinary: boolean
   },
 ): Promise<readonly Violation[]> {
-  const { world, clients, nemesis, say, signal } = rounds
+  const { world, clients, nemesis, say, signal, tally } = rounds
   if (!(await heals(rounds, HEAL_LIMIT_MS))) return [{ rule: 'healing', text: 'the new cluster did not settle' }]
   const nextOrdinary = ordinaryRounds(plan.rng.fork('ordinary'))
   for (let round = 1; clients.now() < plan.lengthMs && !signal.aborted; round += 1) {
+    tally.rounds = round
     const from = clients.now()
     const faults = planRound(plan.rng, nemesis.records.length + 1, plan.kinds)
     const failure = plan.isOrdinary
@@ -70,7 +78,7 @@ function removeKeptData({ dataDir }: Member): Promise<string> {
 
 /** Returns what went wrong, or `null` if the cluster is healthy. */
 async function recover(rounds: Rounds, from: Moment): Promise<string | null> {
-  const { world, clients, nemesis, say } = rounds
+  const { world, clients, nemesis, say, tally } = rounds
   const destroyed = nemesis.destructions.filter(({ at }) => at > from).map(({ member }) => member)
   const writes = clients.rows.filter(isAcknowledged).filter(({ at }) => at > from)
   const mayWait = needsOperator(destroyed, {
@@ -80,6 +88,8 @@ async function recover(rounds: Rounds, from: Moment): Promise<string | null> {
   })
   if (await heals(rounds, mayWait ? PATIENCE_MS : HEAL_LIMIT_MS)) return null
   await world.saveStatus()
+  const cause = mayWait ? `the disks of ${[...new Set(destroyed)].join(' and ')} were destroyed` : 'it did not heal'
+  tally.neededPerson.push(`round ${tally.rounds}: ${cause}`)
   if (!mayWait) return `not healthy ${HEAL_LIMIT_MS / 1000} s after the faults, although no operator should be needed`
   const end = nemesis.record('operator', world.names, from)
   try {

@@ -5,6 +5,7 @@ import type { Timing } from '../harness/member.ts'
 import { asUser, serverUser } from '../harness/server-user.ts'
 import { until } from '../harness/wait.ts'
 import { Rng } from '../simulation/engine/random.ts'
+import { checkBackups, setUpBackups } from './backups.ts'
 import { CAUSES, namingReport, namings } from './causes.ts'
 import { check, type Expectation, type Mode, type Verdict, type Violation } from './checker.ts'
 import { ClaimKeeper, claimCounts, wrongClaims } from './claims.ts'
@@ -15,7 +16,7 @@ import { checkIntegrity } from './integrity.ts'
 import type { Machine } from './machine.ts'
 import { Nemesis } from './nemesis.ts'
 import { type FaultName, planFaults, planSingleFaults } from './plan.ts'
-import { runRounds } from './rounds.ts'
+import { runRounds, type Tally } from './rounds.ts'
 import { electionAt, watchElections } from './store-elections.ts'
 import { ACCOUNTS, createTables, OPENING_BALANCE, readFinalState } from './tables.ts'
 import { MAXIMUM_LAG, World } from './world.ts'
@@ -53,6 +54,10 @@ export interface RunResult {
   /** The time from the end of the last fault until all members streamed, or `null` if they did not within the limit. */
   readonly healedMs: number | null
   readonly unexpectedEnds: readonly string[]
+  readonly tally: Tally
+  readonly interruptions: Clients['interruptions']
+  /** What the check of the backups has found. */
+  readonly backups: readonly string[]
   /** What the dashboards said and how soon they named the faults, or `null` if they were not asked. */
   readonly pages: string | null
   /** The folder with logs and journals, or `null` if nothing was wrong and it was removed. */
@@ -67,7 +72,7 @@ const CATCH_UP_LIMIT_MS = 30_000
 /** One run of the clients against faults, and what came of it. */
 export async function runChaos(options: RunOptions): Promise<RunResult> {
   const { quickStart, say, signal } = options
-  const world = await World.create({ ...options, hasVolumes: quickStart !== null })
+  const world = await World.create({ ...options, hasVolumes: quickStart !== null, hasDefaults: true })
   let keep = true
   try {
     say(`everything is below ${world.cluster.folder}`)
@@ -80,6 +85,7 @@ export async function runChaos(options: RunOptions): Promise<RunResult> {
       await world.cluster.writable(BOOTSTRAP_LIMIT_MS),
       quickStart === null ? null : world.makeTablespaceDirectory(),
     )
+    if (quickStart !== null) await setUpBackups(world)
     const result = await attack(world, options)
     keep = options.keep || result.verdict.violations.length > 0 || signal.aborted
     return { ...result, folder: keep ? world.cluster.folder : null }
@@ -108,6 +114,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
     elections.push(electionAt(clients.now(), name))
   })
   const unhealed: Violation[] = []
+  const tally: Tally = { rounds: 0, neededPerson: [] }
   try {
     if (page && options.singleFaults > 0) {
       const named = kinds.filter((kind) => CAUSES[kind])
@@ -122,7 +129,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
       }
     } else if (options.quickStart !== null) {
       const plan = { rng: rng.fork('faults'), kinds, lengthMs, isOrdinary: options.isOrdinary }
-      unhealed.push(...(await runRounds({ world, clients, nemesis, say: tell, signal }, plan)))
+      unhealed.push(...(await runRounds({ world, clients, nemesis, say: tell, signal, tally }, plan)))
     } else await nemesis.run(planFaults(rng.fork('faults'), lengthMs, kinds), signal)
   } catch (error) {
     // What the clients saw before this error is still checked.
@@ -150,7 +157,13 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
   const wrong = page ? [...wrongClaims(page.claims, clients), ...(heard?.violations ?? [])] : []
   const records = [...nemesis.records, ...elections]
   try {
-    const judged = await judge(world, clients, { records, destructions: nemesis.destructions }, options, unhealed)
+    const { backups, ...judged } = await judge(
+      world,
+      clients,
+      { records, destructions: nemesis.destructions },
+      options,
+      unhealed,
+    )
     const verdict = { ...judged, violations: [...judged.violations, ...nemesis.violations, ...wrong] }
     if (verdict.violations.length > 0) saveEvidence(world, clients, records, verdict)
     return {
@@ -160,6 +173,9 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
       lengthMs: ranMs,
       healedMs,
       unexpectedEnds: nemesis.unexpectedEnds,
+      tally,
+      interruptions: clients.interruptions,
+      backups,
     }
   } catch (error) {
     saveEvidence(world, clients, records, null)
@@ -171,17 +187,20 @@ async function judge(
   world: World,
   history: History,
   { records, destructions }: Pick<Nemesis, 'records' | 'destructions'>,
-  { mode, timing, say }: RunOptions,
+  { mode, timing, quickStart, say }: RunOptions,
   unhealed: readonly Violation[],
-): Promise<Verdict> {
+): Promise<Verdict & Pick<RunResult, 'backups'>> {
   const final = await readFinalState(
     await world.cluster.writable(unhealed.length > 0 ? CATCH_UP_LIMIT_MS : HEAL_LIMIT_MS),
   )
   const isHealthy = !unhealed.some(({ rule }) => rule === 'healing')
+  const backups = quickStart === null || isHealthy ? [] : ['the backups were not checked']
+  const damage =
+    quickStart !== null && isHealthy ? await checkBackups(world, history, final, (line) => backups.push(line)) : []
   const differences = isHealthy ? await checkIntegrity(world.cluster) : []
   say(`table hashes, pg_amcheck and pg_checksums: ${isHealthy ? `${differences.length} findings` : 'not run'}`)
   const verdict = check(history, final, records, expectationOf(world, { mode, timing }), destructions)
-  return { ...verdict, violations: [...verdict.violations, ...unhealed, ...differences] }
+  return { ...verdict, backups, violations: [...verdict.violations, ...unhealed, ...damage, ...differences] }
 }
 
 export function expectationOf(world: World, { mode, timing }: Pick<RunOptions, 'mode' | 'timing'>): Expectation {

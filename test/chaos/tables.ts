@@ -73,9 +73,10 @@ export function standbysOf(names: string): number {
 /** The time limit for reading a table at the end. It is long, because an hour's run writes hundreds of thousands of rows. */
 const READ_LIMIT_MS = 120_000
 
-const read = (member: Member, sql: string): Promise<readonly Row[]> => query(member.server, sql, [], READ_LIMIT_MS)
+const read = ({ server }: Pick<Member, 'server'>, sql: string): Promise<readonly Row[]> =>
+  query(server, sql, [], READ_LIMIT_MS)
 
-export async function readFinalState(primary: Member): Promise<FinalState> {
+export async function readFinalState(primary: Pick<Member, 'server'>): Promise<FinalState> {
   const rows = await read(primary, 'SELECT id FROM written')
   const transfers = await read(primary, 'SELECT id, debtor, creditor, amount FROM transfer')
   const accounts = await read(primary, 'SELECT id, balance FROM account')

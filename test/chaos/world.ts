@@ -16,7 +16,7 @@ import { sleep, until } from '../harness/wait.ts'
 import { fakeTime, setWallClock } from '../harness/wall-clock.ts'
 import type { Mode } from './checker.ts'
 import type { Machine } from './machine.ts'
-import { DEFAULT_TIMING, QuickStartMember, runInit } from './quick-start.ts'
+import { DEFAULT_TIMING, QuickStartMember, runInit, stateDirOf } from './quick-start.ts'
 import { buildSyncLibrary } from './syncs.ts'
 
 /** The names that the harness gives to the etcd servers. */
@@ -58,7 +58,9 @@ export interface WorldOptions {
   readonly stores?: readonly (typeof STORES)[number][]
   /** The quick start's cluster with so many members, in place of three members and etcd. */
   readonly quickStart?: number | null
-  /** The hosts can have a tablespace, and each has its own boot ID. */
+  /** `init` chooses the replication and fast failover itself. Otherwise it is told both, as releases before 6.0 need. */
+  readonly hasDefaults?: boolean
+  /** The hosts can have a tablespace and backups, and each has its own boot ID. */
   readonly hasVolumes?: boolean
   /** The round trip between every two hosts, including those of etcd. Default: no delay. */
   readonly roundTripMs?: number
@@ -106,7 +108,7 @@ export class World {
         }),
         ...(quickStart === null
           ? {}
-          : await fromInit(checkout, new Map(names.map((name) => [name, host(name)])), timing)),
+          : await fromInit(checkout, new Map(names.map((name) => [name, host(name)])), options)),
       })
       world = new World(cluster, network)
       mkdirSync(join(cluster.folder, VOLUME))
@@ -131,6 +133,11 @@ export class World {
   get isStrict(): boolean {
     const [first] = this.cluster.members
     return first instanceof QuickStartMember && first.dynamicConfig['synchronous_mode_strict'] === true
+  }
+
+  /** The path at which each host sees its own state directory; needs `hasVolumes`. */
+  get stateDir(): string {
+    return stateDirOf(join(this.cluster.folder, VOLUME, 'data'))
   }
 
   /** Like `Cluster.healthy`, but polls less often, because the logins would take CPU time from the cluster. */
@@ -223,9 +230,9 @@ export class World {
 async function fromInit(
   checkout: string,
   hosts: ReadonlyMap<string, Host>,
-  timing: Timing,
+  { timing, hasDefaults }: WorldOptions,
 ): Promise<Pick<ClusterOptions, 'memberAt'>> {
-  const files = await runInit(checkout, hosts)
+  const files = await runInit(checkout, hosts, hasDefaults ? [] : ['--replication=quorum', '--fast-failover'])
   return {
     memberAt: (place) => {
       const dataDir = join(mountPointOf(place.folder), 'data')

@@ -65,6 +65,12 @@ export class Session {
     return this.#open
   }
 
+  /** What a cancel request for this session has to name. */
+  get backendKey(): { readonly processID: number; readonly secretKey: number } {
+    const { processID, secretKey } = this.#client as unknown as Session['backendKey']
+    return { processID, secretKey }
+  }
+
   /** @throws the server's error (with its `code`), or that it did not answer within `limitMs` */
   async query(sql: string, values: readonly unknown[] = [], limitMs = 10_000): Promise<readonly Row[]> {
     let isLate = false
