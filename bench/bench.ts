@@ -1,12 +1,15 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { setUpBackups } from '../test/chaos/backups.ts'
 import type { End } from '../test/chaos/gray-faults.ts'
 import type { Machine } from '../test/chaos/machine.ts'
 import { stateDirOf } from '../test/chaos/quick-start.ts'
 import { World } from '../test/chaos/world.ts'
+import { backupFile, shareRepository } from '../test/harness/backup-repository.ts'
 import { buildRelease } from '../test/harness/checkouts.ts'
 import { Cluster } from '../test/harness/cluster.ts'
+import { run } from '../test/harness/ctl.ts'
 import { armedPrimary } from '../test/harness/fast-failover.ts'
 import { signalHost } from '../test/harness/host-processes.ts'
 import type { ConfigDocument, Member, Timing } from '../test/harness/member.ts'
@@ -61,9 +64,9 @@ export class Bench {
   /** @param label a capital letter that no other cluster of this process has */
   static async create(options: BenchOptions, machine: Machine, label: string): Promise<Bench> {
     const { agent, conditions, members } = options
-    const { load, dcs, timing, roundTripMs = 0 } = conditions
+    const { load, dcs, timing, roundTripMs = 0, hasDefaults = false } = conditions
     const checkout = await checkoutOf(agent)
-    const settings = { ...(agent !== 'patroni' && { fast_failover: hasFastFailover(agent) }), ...conditions.settings }
+    const settings = { ...settingsOf(agent, hasDefaults), ...conditions.settings }
     if (dcs !== null) {
       const cluster = await Cluster.create({
         checkout,
@@ -84,6 +87,8 @@ export class Bench {
       timing,
       machine: { ...machine, disk, faketime: null, syncs: options.slowsSyncs ?? 'no sync is slowed down here' },
       quickStart: members,
+      hasDefaults: hasDefaults && agent in AGENT_TITLES,
+      hasVolumes: hasDefaults,
       stores: agent === 'patroni' ? ['etcd1'] : [],
       roundTripMs,
       label,
@@ -118,6 +123,7 @@ export class Bench {
     const { agent, patroniVersion, conditions, withRouter } = this.options
     const patroni = agent === 'patroni' ? new Patroni(cluster, patroniVersion) : null
     for (const member of cluster.members) patroni?.assign(member, 'patroni')
+    if (patroni && conditions.hasDefaults) archiveByHand(cluster)
     const startedAt = performance.now()
     // Members that `matriarch init` has configured must all be running before they agree on which one creates the cluster.
     const first = this.#world && !patroni ? cluster.members.length : cluster.store.membersNeeded
@@ -127,8 +133,11 @@ export class Bench {
     await cluster.revive()
     await this.healthy()
     this.bootstrap = { firstWritableMs, allStreamingMs: Math.round(performance.now() - startedAt) }
-    await fill(primary, conditions)
-    if (withRouter && !patroni) ({ address: this.router, end: this.#stopRouter } = await startRouter(cluster, primary))
+    if (conditions.hasDefaults) await (patroni ? createStanza(cluster, primary) : setUpBackups(this.world))
+    // The setup of backups ends with a switchover.
+    const leader = await this.healthy()
+    await fill(leader, conditions)
+    if (withRouter && !patroni) ({ address: this.router, end: this.#stopRouter } = await startRouter(cluster, leader))
   }
 
   /** @returns the primary, when every other running member streams from it */
@@ -189,6 +198,39 @@ export function slowly<T>(what: string, probe: () => Promise<T | false>): Promis
     isFirst = false
     return probe()
   })
+}
+
+/** What an agent changes in the dynamic configuration of `init`. `undefined` leaves a key out of the file. */
+function settingsOf(agent: string, hasDefaults: boolean): ConfigDocument {
+  if (agent !== 'patroni') return hasDefaults && agent === 'matriarch' ? {} : { fast_failover: hasFastFailover(agent) }
+  const keys = ['synchronous_mode', 'synchronous_mode_strict', 'synchronous_node_count', 'synchronous_default']
+  return hasDefaults ? Object.fromEntries(keys.map((key) => [key, undefined])) : {}
+}
+
+const pgBackRest = ({ scope }: Cluster, { folder }: Member): readonly string[] => [
+  `--config=${backupFile(folder)}`,
+  `--stanza=${scope}`,
+]
+
+/** Gives Patroni's members the PostgreSQL settings and the compression that `backups --setup` chooses. Call it before they start. */
+function archiveByHand(cluster: Cluster): void {
+  shareRepository(cluster)
+  for (const member of cluster.members) {
+    member.addEnvironment({ PGBACKREST_COMPRESS_TYPE: 'zst' })
+    setParameters(member, { archive_timeout: '60s' })
+    Object.assign(member.config['postgresql'] as object, {
+      recovery_conf: { restore_command: `pgbackrest ${pgBackRest(cluster, member).join(' ')} archive-get %f %p` },
+    })
+  }
+}
+
+/** Returns when a segment has reached the archive. */
+async function createStanza(cluster: Cluster, primary: Member): Promise<void> {
+  const words = [...pgBackRest(cluster, primary), `--pg1-socket-path=${primary.folder}`]
+  for (const command of ['stanza-create', 'check']) {
+    const { code, stdout, stderr } = await run(cluster, 'pgbackrest', [...words, command], { limitMs: HEAL_MS })
+    if (code !== 0) throw new Error(`pgbackrest ${command}: ${stdout}${stderr}`)
+  }
 }
 
 /** Adapts the configuration that `matriarch init` wrote to the benchmark. Patroni gets the same, with etcd in place of the built-in Raft. */

@@ -32,6 +32,7 @@ const LABELS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ'
 const USAGE = `usage: npm run bench -- failover [options]
 
 Measures what each fault costs the clients of the quick start's cluster. Needs root, except with --dcs.
+Each agent has its own defaults, so Patroni is asynchronous, and all archive their WAL with pgBackRest.
 Each agent gets one cluster, which heals between its runs, and the agents take turns. Each run is added to failover.jsonl,
 from which failover.md and the table in README.md are written. So a table can be measured in pieces.
 
@@ -153,6 +154,7 @@ function conditionsOf(options: Values, chosen: readonly Scenario[]): Conditions 
     busySeconds: load === 'busy' ? positive('--busy-seconds', options['busy-seconds']) : 0,
     ...(options.scale !== undefined && { scale: whole('--scale', options.scale) }),
     dcs,
+    ...(dcs === null && { hasDefaults: true }),
     timing: {
       ttl: positive('--ttl', options.ttl),
       loopWait: positive('--loop-wait', options['loop-wait']),

@@ -4,6 +4,7 @@ import { AGENT_TITLES, type Conditions, USUAL } from './conditions.ts'
 import {
   DCS_OUTAGE_MS,
   HANG_MS,
+  lacksBackups,
   median,
   PAUSE_MS,
   REBOOT_MS,
@@ -71,10 +72,14 @@ const METHOD = `## Method
 \`npm run bench -- failover\` (as root) measures the first table and writes this page; \`--help\` says how to measure single cells, other settings and earlier releases.
 Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the version that was measured last, and times are rounded up.
 
-- **The cluster** runs from the files of \`matriarch init --replication quorum --fast-failover\`: three members, the built-in Raft, TLS, strict quorum mode and \`ttl\` 30. It heals between its runs.
+- **The cluster** runs from the files that \`matriarch init\` writes by default: three members, the built-in Raft, TLS, strict quorum mode, fast failover and \`ttl\` 30. It heals between its runs.
+  Its backups are those of \`matriarchctl backups --setup\`, in a directory that no fault reaches.
   Each member has a network namespace and an ext4 file system in memory, with \`fsync\` on. All share one machine, so the network adds no delay. To shorten the rewinds, \`max_wal_size\` is 64 MB and \`wal_keep_size\` is 16 MB; \`shared_buffers\` has PostgreSQL's default.
-- **Patroni** runs from the same files, and ignores the settings that it does not know. Its DCS is one etcd server on a host of its own, which is not lost with a member.
-- **The clients and the checker** are those of [\`matriarchctl drill\`](../../docs/monitoring.md#failover-drill). A client at each member commits a row every 10 ms, and a figure is the longest time in which no member acknowledged one. Lost commits are acknowledged rows that the final primary lacks.
+- **Patroni** has its own defaults for replication and timing: it is asynchronous, with \`ttl\` 30, \`loop_wait\` 10 and \`retry_timeout\` 10. Otherwise it runs from the same files, with \`use_pg_rewind\`, and ignores the settings that it does not know.
+  It archives and fetches WAL with pgBackRest too, one segment at a time. Its DCS is one etcd server on a host of its own, which is not lost with a member.
+- **‡ Without backups.** These runs had no WAL archive, and Patroni was in strict quorum mode like Matriarch. No cell has runs of both kinds.
+- **The clients and the checker** are those of [\`matriarchctl drill\`](../../docs/monitoring.md#failover-drill). A client at each member commits a row every 10 ms, and a figure is the longest time in which no member acknowledged one. Lost commits are acknowledged rows that the final primary lacks, summed over the runs.
+  An asynchronous primary goes on acknowledging commits in a partition. That shortens its figure, and those commits are lost.
   A client that has one connection, or tries the hosts in turn, also waits for [its own deadlines](../../docs/failover-timing.md#clients).
 - **† Side by side.** Runs that mostly wait share the machine with other clusters that have faults at the same time, and their clients commit every 0.1 s. Such a figure can be longer than it would be alone, above all the time of a rejoin. In the other runs only one cluster at a time has a fault.
 - **Without fast failover**, the outage depends on when the fault falls between two renewals of the lock. That moment is random, so a few runs can differ by \`loop_wait\` (10 s).
@@ -197,7 +202,9 @@ function eventTable(rows: readonly Row[], isShown: (row: Row, series: Series) =>
 function agentTable(rows: readonly Row[]): string {
   const lines = rows
     .filter(({ scenario }) => OF_AGENTS.includes(scenario))
-    .flatMap((row) => row.series.map((one) => [titleOf(row), one.title, runCount(one), resultOf(row.scenario, one)]))
+    .flatMap((row) =>
+      row.series.map((one) => [titleOf(row), one.title, runCount(one) + backupMark(one), resultOf(row.scenario, one)]),
+    )
   return section('The agent', ['Scenario', 'Agent', 'Runs', 'Result'], lines)
 }
 
@@ -236,9 +243,11 @@ function cell(series: Series | undefined, figure: string): string {
   const times = valuesOf(series, figure)
   const notes = warningsOf(series, figure)
   if (times.length === 0) return notes.join(', ') || NOT_MEASURED
-  const mark = series.runs.some(({ sideBySide }) => sideBySide) ? ' †' : ''
+  const mark = (series.runs.some(({ sideBySide }) => sideBySide) ? ' †' : '') + backupMark(series)
   return [`${seconds(median(times))} / ${seconds(Math.max(...times))} (${times.length})${mark}`, ...notes].join(', ')
 }
+
+const backupMark = (series: Series): string => (lacksBackups(series) ? ' ‡' : '')
 
 function lostOf(series: Series | undefined): string {
   return series === undefined || valuesOf(series, 'lost').length === 0 ? '-' : String(total(series, 'lost'))

@@ -1,7 +1,7 @@
 // Puts the recorded figures into the project's README. This module is pure.
 import type { Conditions } from './conditions.ts'
 import { NOT_MEASURED, seriesIn, table, warningsOf } from './page.ts'
-import { median, rowsOf, type Series, seconds, valuesOf } from './rows.ts'
+import { lacksBackups, median, rowsOf, type Series, seconds, valuesOf } from './rows.ts'
 import type { Run } from './run.ts'
 
 const HEADER = ['Fault', 'Default', 'Without fast failover', 'Patroni 4.1']
@@ -23,10 +23,12 @@ const ROWS: readonly (readonly [string, string, Partial<Conditions>?])[] = [
 export function withFigures(readme: string, runs: readonly Run[]): string {
   if (!TABLE.test(readme)) throw new Error(`README.md lacks the table with the column "${HEADER[1]}"`)
   const rows = rowsOf(runs)
-  const lines = ROWS.map(([title, scenario, changes]) => [
-    title,
-    ...AGENTS.map((agent) => cell(seriesIn(rows, scenario, agent, changes))),
-  ])
+  const all = ROWS.map(([, scenario, changes]) => AGENTS.map((agent) => seriesIn(rows, scenario, agent, changes)))
+  // The text below the table describes one kind of cluster.
+  const hasBackups = all.flat().some((series) => series && !lacksBackups(series))
+  const shown = (series?: Series): string =>
+    series && hasBackups && lacksBackups(series) ? NOT_MEASURED : cell(series)
+  const lines = ROWS.map(([title], i) => [title, ...(all[i] ?? []).map(shown)])
   return readme.replace(TABLE, table(HEADER, lines))
 }
 

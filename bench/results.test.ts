@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { USUAL } from './conditions.ts'
+import { DEFAULTS, USUAL } from './conditions.ts'
 import { page } from './page.ts'
 import { withFigures } from './readme.ts'
 import { RESULTS, recordedRuns } from './results.ts'
@@ -15,7 +15,7 @@ function run(figures: Figures, changes: Partial<Run> = {}): Run {
     scenario: 'host-silent',
     agent: 'matriarch',
     version: 'a',
-    conditions: USUAL,
+    conditions: DEFAULTS,
     date: '2026-01-01T00:00:00Z',
     machine: '2 CPUs',
     loadAverage: 0.5,
@@ -63,6 +63,20 @@ test('a table cell uses only the runs of the version measured last, shows the nu
   ])
 })
 
+test('runs without backups share no cell with later ones that had them, are marked on the page, and leave the README', () => {
+  const runs = [
+    run({ gapMs: 30_000, lost: 0 }, { agent: 'patroni', conditions: USUAL }),
+    run({ gapMs: 20_000, lost: 0 }, { agent: 'matriarch-default', conditions: USUAL }),
+    run({ gapMs: 10_000, lost: 7 }, { agent: 'patroni' }),
+  ]
+  const title = "The primary's host goes silent"
+  assert.deepEqual(cellsOf(page(runs), title).slice(1, 4), ['20.00 / 20.00 (1) ‡', '10.00 / 10.00 (1)', '- / 0 / 7'])
+  assert.deepEqual(cellsOf(withFigures(README, runs), title).slice(1), [
+    'not measured yet',
+    '10.00 s, **7 commits lost**',
+  ])
+})
+
 test('a table cell warns of two writable primaries even if only one run had them, and counts the outages that lasted until the fault was repaired', () => {
   const runs = [0, 4, 0].map((dualWriteMs) =>
     run({ gapMs: 45_000, dualWriteMs, untilRepair: 1 }, { scenario: 'disk-hung' }),
@@ -75,8 +89,8 @@ test('a table cell warns of two writable primaries even if only one run had them
 
 test('runs with another setting, load or release stay out of the first table, and get rows of their own', () => {
   const text = page([
-    run({ gapMs: 1000 }, { conditions: { ...USUAL, settings: { fast_failover_timeout: 0.5 } } }),
-    run({ gapMs: 2000 }, { conditions: { ...USUAL, load: 'busy', busySeconds: 40 } }),
+    run({ gapMs: 1000 }, { conditions: { ...DEFAULTS, settings: { fast_failover_timeout: 0.5 } } }),
+    run({ gapMs: 2000 }, { conditions: { ...DEFAULTS, load: 'busy', busySeconds: 40 } }),
     run({ gapMs: 3000 }, { agent: 'ea989bc5', version: 'ea989bc5' }),
   ])
   assert.equal(cellsOf(text, "The primary's host goes silent")[0], 'not measured yet')
@@ -92,9 +106,9 @@ test('runs with another setting, load or release stay out of the first table, an
 test('the README shows the runs with a shorter ttl only in their own row, and none with a round trip', () => {
   const text = withFigures(README, [
     run({ gapMs: 1000 }),
-    run({ gapMs: 2000 }, { conditions: { ...USUAL, timing: { ttl: 20, loopWait: 10, retryTimeout: 5 } } }),
-    run({ gapMs: 3000 }, { conditions: { ...USUAL, roundTripMs: 30 } }),
-    run({ gapMs: 4000 }, { conditions: { ...USUAL, roundTripMs: 80 } }),
+    run({ gapMs: 2000 }, { conditions: { ...DEFAULTS, timing: { ttl: 20, loopWait: 10, retryTimeout: 5 } } }),
+    run({ gapMs: 3000 }, { conditions: { ...DEFAULTS, roundTripMs: 30 } }),
+    run({ gapMs: 4000 }, { conditions: { ...DEFAULTS, roundTripMs: 80 } }),
   ])
   assert.equal(cellsOf(text, "The primary's host goes silent")[0], '1.00 s')
   assert.equal(cellsOf(text, "The same with Patroni's shortest `ttl`, 20")[0], '2.00 s')

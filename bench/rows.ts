@@ -61,7 +61,7 @@ export function specialOf(conditions: Conditions): readonly string[] {
   ]
 }
 
-/** Groups the runs into rows. For each agent in a row, only the runs of the version that was measured last are kept. */
+/** Groups the runs into rows. For each agent in a row, only the runs with the version and the `hasDefaults` of its last run are kept. */
 export function rowsOf(runs: readonly Run[]): readonly Row[] {
   return groups(runs, (run) => JSON.stringify([run.scenario, specialOf(run.conditions)])).map((row) => ({
     scenario: row[0].scenario,
@@ -73,9 +73,16 @@ export function rowsOf(runs: readonly Run[]): readonly Row[] {
 }
 
 function latestSeries(runs: Group<Run>): Series {
-  const { agent, version } = runs.at(-1) ?? runs[0]
+  const { agent, version, conditions } = runs.at(-1) ?? runs[0]
   const title = agent === 'patroni' ? `Patroni ${version}` : (AGENT_TITLES[agent] ?? `Matriarch at ${agent}`)
-  return { agent, title, runs: runs.filter((run) => run.version === version) }
+  const isAlike = (run: Run): boolean =>
+    run.version === version && run.conditions.hasDefaults === conditions.hasDefaults
+  return { agent, title, runs: runs.filter(isAlike) }
+}
+
+/** Whether these runs had the quick start's cluster without backups, with Patroni in strict quorum mode. */
+export function lacksBackups({ runs }: Pick<Series, 'runs'>): boolean {
+  return runs.some(({ conditions }) => conditions.dcs === null && !conditions.hasDefaults)
 }
 
 function rank(order: readonly string[], name: string): number {
