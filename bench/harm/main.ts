@@ -10,19 +10,20 @@ import { CURRENT_PATRONI, patroniFolder } from '../../test/harness/patroni.ts'
 import { postgresBin } from '../../test/harness/programs.ts'
 import { Bench, checkoutOf } from '../bench.ts'
 import { installPatroni, messageOf, oneOf, say, versionOf, whole } from '../command-line.ts'
-import { AGENT_TITLES, USUAL } from '../conditions.ts'
+import { AGENT_TITLES, DEFAULTS } from '../conditions.ts'
 import { destroyAllOnInterrupt } from '../interrupt.ts'
 import { watchLogs } from '../logs.ts'
 import { median } from '../rows.ts'
 import { startHaproxy } from './haproxy.ts'
 import { equip, type HostGroups } from './host.ts'
 import { type Harm, measure } from './measure.ts'
-import { LOSSES, TROUBLES, type Trouble } from './troubles.ts'
+import { HOST_STALLS, LOSSES, TROUBLES, type Trouble } from './troubles.ts'
 import { copyKoffi, unitOf } from './unit.ts'
 
 const USAGE = `usage: npm run bench -- harm [OPTION]... [ROW]...
 
 Measures what load, and trouble of the agents alone, cost the clients of a healthy database on the quick start's cluster.
+Each agent has its own defaults, and archives its WAL with pgBackRest.
 Needs root and cgroup v1. Prints each run to stderr, and then a Markdown table to stdout.
 
   --agent NAME   may be repeated: ${Object.keys(AGENT_TITLES).join(', ')} or a commit (default: matriarch, patroni)
@@ -32,6 +33,7 @@ Needs root and cgroup v1. Prints each run to stderr, and then a Markdown table t
 
 Rows (default: all): ${Object.keys(TROUBLES).join(', ')}
 Further rows, which end in a failover: ${Object.keys(LOSSES).join(', ')}
+Stalls of the primary's whole host, which host_stalls names together: ${Object.keys(HOST_STALLS).join(', ')}
 
 Exit code: 1 if a run did not finish, lost a commit or left a member stuck, otherwise 0.`
 
@@ -44,7 +46,7 @@ const OPTIONS = {
 } as const
 
 const CLUSTER = {
-  conditions: USUAL,
+  conditions: DEFAULTS,
   members: 3,
   patroniVersion: CURRENT_PATRONI,
   restMs: 0,
@@ -62,8 +64,9 @@ interface Series {
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({ options: OPTIONS, allowPositionals: true })
   if (values.help) return (say(USAGE), 0)
-  const known = { ...TROUBLES, ...LOSSES }
-  const names = positionals.length > 0 ? positionals : Object.keys(TROUBLES)
+  const known = { ...TROUBLES, ...LOSSES, ...HOST_STALLS }
+  const named = positionals.flatMap((name) => (name === 'host_stalls' ? Object.keys(HOST_STALLS) : name))
+  const names = named.length > 0 ? named : Object.keys(TROUBLES)
   const rows = names.flatMap((name) => known[oneOf('the row', name, Object.keys(known))] ?? [])
   const turns = Array.from({ length: whole('--repeat', values.repeat) }, () => rows).flat()
   const agents = values.agent ?? ['matriarch', 'patroni']

@@ -75,7 +75,14 @@ export async function measure(
       sessions.push(await Session.open(primary.server, HEAL_MS))
     const since = await commitsGoOn()
     const standbys = cluster.members.filter((one) => one !== primary)
-    const observed = await trouble.run({ primary, standbys, groups, runInAll, repair: (end) => void repairs.push(end) })
+    const observed = await trouble.run({
+      world: bench.world,
+      primary,
+      standbys,
+      groups,
+      runInAll,
+      repair: (end) => void repairs.push(end),
+    })
     await endAll(...repairs.splice(0))()
     await sleep(AFTERMATH_MS)
     await commitsGoOn()

@@ -1,8 +1,11 @@
 // The rows of the table. In each of them PostgreSQL itself stays healthy.
+import { randomInt } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { End } from '../../test/chaos/gray-faults.ts'
+import { pauseHost } from '../../test/chaos/host-faults.ts'
 import { delaySyncs } from '../../test/chaos/syncs.ts'
+import type { World } from '../../test/chaos/world.ts'
 import { ControlGroup } from '../../test/harness/control-group.ts'
 import type { Member } from '../../test/harness/member.ts'
 import { signalAll } from '../../test/harness/processes.ts'
@@ -19,6 +22,7 @@ const SLOW_LOGINS_MS = 50_000
 const AFTER_CRASH_MS = 6000
 
 export interface Stage {
+  readonly world: World
   readonly primary: Member
   readonly standbys: readonly Member[]
   /** The control groups of the primary's host. */
@@ -100,6 +104,25 @@ export const LOSSES: Readonly<Record<string, Trouble>> = {
     },
   },
 }
+
+/**
+ * Every process of the primary's host stands still, for times around the default `fast_failover_timeout`. The host then goes on, so each failover is
+ * needless. The stall itself counts as a suspension. These rows run only when they are named.
+ */
+export const HOST_STALLS: Readonly<Record<string, Trouble>> = Object.fromEntries(
+  [500, 1000, 1250, 1500, 1750, 2000, 3000].map((ms): [string, Trouble] => [
+    `host_stalls_${ms}`,
+    {
+      title: `The primary's host stalls for ${ms / 1000} s`,
+      run: async ({ world, primary }) => {
+        // Otherwise each stall could begin at the same point between two heartbeats.
+        await sleep(randomInt(1000))
+        const resume = pauseHost(world, primary, 0)
+        return `stopped for ${await timed(sleep(ms).then(resume))}`
+      },
+    },
+  ]),
+)
 
 async function burnCpu({ primary, runInAll }: Stage): Promise<string> {
   const file = `/proc/${primary.agentPid}/schedstat`

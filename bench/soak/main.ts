@@ -8,7 +8,6 @@ import { get } from 'node:https'
 import { loadavg } from 'node:os'
 import { type End, endAll, repeat } from '../../test/chaos/gray-faults.ts'
 import { tryMachine } from '../../test/chaos/machine.ts'
-import { backupFile, shareRepository } from '../../test/harness/backup-repository.ts'
 import { ControlGroup } from '../../test/harness/control-group.ts'
 import { run } from '../../test/harness/ctl.ts'
 import { DrillClients } from '../../test/harness/drill-clients.ts'
@@ -20,7 +19,7 @@ import { query, Session } from '../../test/harness/sql.ts'
 import { sleep, until } from '../../test/harness/wait.ts'
 import { Bench, HEAL_MS, setParameters } from '../bench.ts'
 import { positive, say } from '../command-line.ts'
-import { USUAL } from '../conditions.ts'
+import { DEFAULTS } from '../conditions.ts'
 import { countSuspensions } from '../harm/measure.ts'
 import { copyKoffi, unitOf } from '../harm/unit.ts'
 import { destroyAllOnInterrupt } from '../interrupt.ts'
@@ -33,20 +32,15 @@ const HOST_MB = 512
 /** pgbench's tables have 15 MB for each unit of scale. */
 const SCALE = 50
 const LOAD = '-n -c 4 -R 100 -b select-only@8 -b simple-update@2'
+/** The schedule of `backups --setup` would take no backup within a run. */
 const BACKUP = { full: '20 * * * *', incremental: '5,35,50 * * * *', test_restore: '40 * * * *', keep_full: 1 }
 const ROUND_TRIP_MS = 2
 const BURST = { everyMs: 300_000, sessions: 50, seconds: 20 }
 const COMMAND_MS = 1_200_000
 const LOOK_MS = 250
 
-const envOf = ({ folder }: Member): Record<string, string> => ({
-  PGBACKREST_CONFIG: backupFile(folder),
-  PGBACKREST_COMPRESS_TYPE: 'lz4',
-})
-
 function ctl(member: Member, ...words: readonly string[]): ReturnType<typeof run> {
-  const options = { env: envOf(member), limitMs: COMMAND_MS }
-  return run(cluster, cluster.programs.ctl, ['-c', member.configFile, ...words], options)
+  return run(cluster, cluster.programs.ctl, ['-c', member.configFile, ...words], { limitMs: COMMAND_MS })
 }
 
 async function mustRun(...words: readonly string[]): Promise<string> {
@@ -95,13 +89,16 @@ async function prepare(): Promise<void> {
     groups.push(group)
     group.set('memory.limit_in_bytes', `${HOST_MB}M`)
     member.launcher = [...group.launcher, ...launcher]
-    member.addEnvironment(envOf(member))
     setParameters(member, { max_wal_size: '1GB' })
   }
-  shareRepository(cluster)
   await bench.start()
   await pgbench(await bench.healthy(), ['-i', '-q', '-I', 'dtGvp', '-s', String(SCALE)])
   await mustRun('backups', '--make', 'full', '--wait')
+  await mustRun(
+    'edit-config',
+    '--force',
+    ...Object.entries(BACKUP).map(([key, value]) => `--set=backup.${key}=${value}`),
+  )
   await bench.ready()
 }
 
@@ -162,7 +159,7 @@ const [ends, groups]: [End[], ControlGroup[]] = [[], []]
 const bench = await Bench.create(
   {
     agent: 'matriarch',
-    conditions: { ...USUAL, roundTripMs: ROUND_TRIP_MS, settings: { backup: BACKUP } },
+    conditions: { ...DEFAULTS, roundTripMs: ROUND_TRIP_MS },
     members: 3,
     patroniVersion: CURRENT_PATRONI,
     withRouter: false,
