@@ -3,21 +3,16 @@
 import { after, test } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import { type Kind, Patroni } from '../harness/patroni.ts'
-import { COPIES } from './copies.ts'
-import { MAINTENANCE } from './maintenance.ts'
-import { PGBACKREST } from './pgbackrest.ts'
-import { PROMOTIONS } from './promotions.ts'
-import { RESTORES } from './restores.ts'
 import { sql, untilTrue } from './rows.ts'
 import { archiveWith, INITDB, type Mode, type Runbook, Site, section } from './site.ts'
 
-const ALL = [...COPIES, ...MAINTENANCE, ...PROMOTIONS, ...RESTORES, ...PGBACKREST]
+const AGENT: Kind = process.env['MATRIARCH_TEST_AGENT'] === 'patroni' ? 'patroni' : 'matriarch'
 
 /** The shortest lease and cycle that Patroni permits. */
 const TIMING = { ttl: 20, loopWait: 1, retryTimeout: 9 }
 
 /** Declares a test for each runbook. A cluster starts only when a test needs it, and never outlives a failure. */
-export function testRunbooks(agent: Kind, mode: Mode, runbooks: readonly Runbook[] = ALL): void {
+export function testRunbooks(mode: Mode, runbooks: readonly Runbook[]): void {
   let site: Site | null = null
   const discard = async (): Promise<void> => {
     await site?.destroy()
@@ -25,13 +20,13 @@ export function testRunbooks(agent: Kind, mode: Mode, runbooks: readonly Runbook
   }
   after(discard)
   for (const runbook of runbooks.toSorted((a, b) => Number(!a.sharesCluster) - Number(!b.sharesCluster)))
-    test(`${runbook.name}: ${runbook.title} (${agent}, ${mode})`, async () => {
+    test(`${runbook.name}: ${runbook.title} (${AGENT}, ${mode})`, async () => {
       if (!runbook.sharesCluster) await discard()
       try {
         if (!site) {
           const cluster = await createCluster(mode, runbook)
           site = new Site(cluster, mode)
-          await start(site, cluster, agent, runbook)
+          await start(site, cluster, runbook)
         }
         const roles = await site.healthy()
         await sql(roles.primary, 'DROP TABLE IF EXISTS orders; CREATE TABLE orders (id int PRIMARY KEY)')
@@ -58,13 +53,13 @@ function createCluster(mode: Mode, { layout }: Runbook): Promise<Cluster> {
   })
 }
 
-async function start(site: Site, cluster: Cluster, agent: Kind, runbook: Runbook): Promise<void> {
+async function start(site: Site, cluster: Cluster, runbook: Runbook): Promise<void> {
   const archive = site.path('archive')
   await site.run(['mkdir', archive])
-  const patroni = agent === 'patroni' ? new Patroni(cluster) : null
+  const patroni = AGENT === 'patroni' ? new Patroni(cluster) : null
   const initdb = Object.entries(INITDB).map(([name, value]) => ({ [name]: value }))
   for (const member of cluster.members) {
-    patroni?.assign(member, agent)
+    patroni?.assign(member, AGENT)
     section(member, 'bootstrap')['initdb'] = [...initdb, 'data-checksums', 'no-sync']
     section(member, 'postgresql')['basebackup'] = [{ checkpoint: 'fast' }, 'no-sync']
     const part = `${archive}/${member.name}-%f`

@@ -60,4 +60,4 @@ const withoutAgent = (signal: 'recovery' | 'standby'): Runbook => ({
   },
 })
 
-testRunbooks('matriarch', 'synchronous', [betweenTwoCycles, withoutAgent('recovery'), withoutAgent('standby')])
+testRunbooks('synchronous', [betweenTwoCycles, withoutAgent('recovery'), withoutAgent('standby')])

@@ -1,3 +1,0 @@
-import { testRunbooks } from '../suite.ts'
-
-testRunbooks('patroni', 'synchronous')
