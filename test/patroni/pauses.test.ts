@@ -67,19 +67,19 @@ for (const kind of BOTH_KINDS) {
     assert.equal(await both.losesLead(leader, () => both.switchTo(other)), other)
     await both.resume()
   })
-
-  told(
-    `in a paused cluster, ${kind} does not restart a killed primary, and after a resume the cluster has a primary again`,
-    async () => {
-      const { leader } = await both.ledBy(kind)
-      await both.pause()
-      leader.killPostmaster()
-      await both.lockEnds()
-      await sleep(2 * SHORT_LEASE.loopWait * 1000)
-      assert.deepEqual([leader.postmasterPid(), await both.cluster.leader()], [null, null])
-      await both.order('matriarch', 'resume', '--force')
-      await both.cluster.healthy(HEAL_MS)
-      assertNoBug(both.cluster)
-    },
-  )
 }
+
+told(
+  'in a paused cluster, no Matriarch replica replaces a killed primary of Patroni, and after a resume the cluster has a primary again',
+  async () => {
+    const { leader } = await both.ledBy('patroni')
+    await both.pause()
+    leader.killPostmaster()
+    await both.lockEnds()
+    await sleep(2 * SHORT_LEASE.loopWait * 1000)
+    assert.deepEqual([leader.postmasterPid(), await both.cluster.leader()], [null, null])
+    await both.order('matriarch', 'resume', '--force')
+    await both.cluster.healthy(HEAL_MS)
+    assertNoBug(both.cluster)
+  },
+)

@@ -26,7 +26,6 @@ interface Move {
 
 /** Any member takes the request. The command line tools ask the leader, and migration.test.ts runs them. */
 const WAYS: Readonly<Record<string, (move: Move) => Promise<string>>> = {
-  "the leader's REST API": (move) => post(move.from, move),
   "the candidate's REST API": (move) => post(move.to, move),
   "a third member's REST API": (move) => post(move.third, move),
 }

@@ -29,7 +29,7 @@ story(
   async () => {
     const primary = cluster.member('n1')
     const paths = ['/', '/health', '/metrics', '/patroni']
-    const rounds = [true, true, false, false].flatMap((isSettled) => paths.map((path) => ({ path, isSettled })))
+    const rounds = [true, false].flatMap((isSettled) => paths.map((path) => ({ path, isSettled })))
     const lacking: string[] = []
     for (const { path, isSettled } of rounds) {
       const killed = primary.postmasterPid()

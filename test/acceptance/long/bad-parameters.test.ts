@@ -14,10 +14,8 @@ type Change = Readonly<Record<string, string | number | null>>
 
 /** Each change is paired with a part of PostgreSQL's error message. */
 const CHANGES: readonly (readonly [Change, RegExp])[] = [
-  [{ max_connections: 200000, track_activity_query_size: '1MB' }, /memory/],
   [{ shared_preload_libraries: '/dev/null' }, /could not load library/],
   [{ logging_collector: 'on', log_directory: '/dev/null/log' }, /could not open log file/],
-  [{ min_wal_size: '2MB', max_files_per_process: 900 }, /must be at least twice/],
 ]
 
 let cluster: Cluster

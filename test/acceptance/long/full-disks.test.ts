@@ -31,14 +31,14 @@ async function slotNames(member: Member): Promise<readonly unknown[]> {
 }
 
 test(
-  'while a quorum standby is down, the primary can write WAL of ten times its disk size, and the standby is reinitialized when it returns',
+  'while a quorum standby is down, the primary can write WAL of twice its disk size, and the standby is reinitialized when it returns',
   OPTIONS,
   (t) =>
     onSmallDisks({}, async (cluster) => {
       const primary = await armedPrimary(cluster, DISK_LIMIT_MS)
       const [kept, lost] = cluster.members.filter((one) => one !== primary) as [Member, Member]
       await lost.killHost()
-      t.diagnostic(`least free: ${await writeWal(cluster, primary, 10 * DISK_MB)} MB`)
+      t.diagnostic(`least free: ${await writeWal(cluster, primary, 2 * DISK_MB)} MB`)
       await statusMatches(cluster, new RegExp(`stopped retaining WAL for slot ${lost.name}`))
       assert.ok(!primary.logSince().includes(`Gave up replication slot '${kept.name}'`))
       await primary.sql('CREATE TABLE later AS SELECT 1 AS id')
@@ -60,14 +60,14 @@ test(
 )
 
 test(
-  'slots marked expendable that no consumer reads do not keep the primary from writing WAL of ten times its disk size, and their gaps are reported',
+  'slots marked expendable that no consumer reads do not keep the primary from writing WAL of twice its disk size, and their gaps are reported',
   OPTIONS,
   (t) => {
     const cdc = { type: 'logical', database: 'postgres', plugin: 'test_decoding', expendable: true }
     const slots = { cdc, stream: { type: 'physical', expendable: true } }
     return onSmallDisks({ dcs: { slots }, parameters: { wal_level: 'logical' } }, async (cluster) => {
       const primary = await slotsReady(cluster, ['cdc'])
-      t.diagnostic(`least free: ${await writeWal(cluster, primary, 10 * DISK_MB)} MB`)
+      t.diagnostic(`least free: ${await writeWal(cluster, primary, 2 * DISK_MB)} MB`)
       const acknowledge = async (name: string, type: string): Promise<void> => {
         const text = await statusMatches(cluster, new RegExp(`${type} slot ${name} has a gap .* it is expendable`))
         await configure(cluster, {

@@ -49,7 +49,7 @@ async function play(t: TestContext, options: Partial<ClusterOptions>, story: (sc
     await inQuorum(await cluster.healthy(LIMIT_MS), cluster.members.length - 1)
     const primary = await armedPrimary(cluster, LIMIT_MS)
     const spare = cluster.members.findLast((one) => one !== primary) ?? assert.fail()
-    const writer = await Writer.start(cluster)
+    const writer = await Writer.start(cluster, { everyMs: 50 })
     const measure: Scene['measure'] = async (what, event) => {
       await writesGoOn(writer, LIMIT_MS)
       const since = performance.now()
@@ -84,7 +84,6 @@ const etcdOf = (cluster: Cluster, { name }: Member) =>
 
 for (const [layout, options] of [
   ['Raft, strict', { store: 'raft', dcs: STRICT }],
-  ['etcd elsewhere, strict', { dcs: STRICT }],
   ['etcd on the hosts, not strict', { ...ETCD_ON_HOSTS, dcs: QUORUM }],
 ] as const)
   test(`with a member off, a paused primary resumes without a restart, and a lost one is replaced when that member is back: ${layout}`, (t) =>

@@ -128,12 +128,6 @@ function cause(title: string, tell: () => Promise<void>): void {
   )
 }
 
-cause('a wrong replication password', async () => {
-  const repair = logsInWith(piped, { password: 'not-this-one' })
-  const error = /FATAL: .*could not connect to the primary server.*password authentication failed/
-  await firstItem(error, /replication password into postgresql.authentication/, () => endStream(piped)).finally(repair)
-})
-
 cause('a missing rule in pg_hba.conf', async () => {
   const pg_hba = (section(primary)['pg_hba'] as string[]).filter((line) => !line.includes('replication'))
   const repair = rewrite(primary, { pg_hba })

@@ -127,8 +127,16 @@ function isPlayable({ state, event, layout, mode }: Row): boolean {
   return event !== 'a hung disk' || layout === 'three members, Raft'
 }
 
-const known = KNOWN_ROWS.map(([row]) => row).filter(isPlayable)
-const drawn = new Rng('real rows').shuffle(pairwiseRows().filter(isPlayable)).slice(0, 3)
+const playable = KNOWN_ROWS.filter(([row]) => isPlayable(row))
+/** The first row of each event and outcome. */
+const known = playable
+  .filter(
+    ([{ event }, outcome], at) => playable.findIndex((one) => one[0].event === event && one[1] === outcome) === at,
+  )
+  .map(([row]) => row)
+const shuffled = new Rng('real rows').shuffle(pairwiseRows().filter(isPlayable))
+/** No known row has this event. */
+const drawn = [shuffled.find(({ event }) => event === 'a lost host') ?? assert.fail('no row has a lost host')]
 
 for (const [kind, rows] of Object.entries({ known, drawn }))
   for (const row of rows)

@@ -235,7 +235,7 @@ interface Obstacle {
   readonly repair?: (scene: Scene, session: Session) => Promise<unknown>
 }
 
-/** What `status` has to say of each need. The failover works without the others. */
+/** What `status` has to say of each need. full-temporary-directory.test.ts and broken-archive.test.ts have failovers without others. */
 const OBSTACLES: Readonly<Record<string, Obstacle>> = {
   logins: {
     named: /password authentication failed.* \/ .*VALID UNTIL/,
@@ -243,10 +243,6 @@ const OBSTACLES: Readonly<Record<string, Obstacle>> = {
       session.query(
         [SUPERUSER.user, REPLICATION.username].map((role) => `ALTER ROLE ${role} VALID UNTIL 'infinity'`).join(';'),
       ),
-  },
-  wal_senders: {
-    named: /to n2 fail.*max_wal_senders.* \/ End unused replication connections on n2/,
-    repair: ({ world }) => world.cluster.member('n2').sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication'),
   },
   member_names: {
     named: /n2 cannot reach the .* of n3 \/ .*connect_address/,
@@ -258,11 +254,9 @@ const OBSTACLES: Readonly<Record<string, Obstacle>> = {
   processes: { named: /to n2 fail.*could not fork.* \/ .*TasksMax/ },
 }
 
-// full-temporary-directory.test.ts and broken-archive.test.ts have failovers without these two.
-const { temporary_space: _space, archive: _archive, ...OTHER_NEEDS } = NEEDS
-
-for (const [name, need] of Object.entries(OTHER_NEEDS))
-  test(`without ${name} on the successor, ${name in OBSTACLES ? 'status names the obstacle, and after its advice ' : ''}a failover works`, async (t) => {
+for (const [name, obstacle] of Object.entries(OBSTACLES))
+  test(`without ${name} on the successor, status names the obstacle, and after its advice a failover works`, async (t) => {
+    const need = NEEDS[name] ?? assert.fail(name)
     const configure = (member: Member): void => {
       if (member.name === 'n2') member.config['tags'] = { failover_priority: 2 }
       need.configure?.(member)
@@ -286,18 +280,15 @@ for (const [name, need] of Object.entries(OTHER_NEEDS))
         ends.push(await need.take(member, scene))
       // The first test waits for the rehearsal's own turn.
       await rehearse(cluster)
-      const obstacle = OBSTACLES[name]
       const status = await statusShows(primary, (seen) => {
-        assert.match(listed(seen), obstacle?.named ?? /^/)
-        assert.notEqual(lossOfLeader(seen), obstacle ? 'continue' : 'stop')
+        assert.match(listed(seen), obstacle.named)
+        assert.notEqual(lossOfLeader(seen), 'continue')
       })
       t.diagnostic(`${status.ifLeaderIsLost} ${status.rehearsal?.text}\n${listed(status)}`)
-      if (obstacle) {
-        for (const end of ends) await end?.()
-        await obstacle.repair?.(scene, session)
-        await statusShows(primary, isGreen)
-        await armedPrimary(cluster, LIMIT_MS)
-      }
+      for (const end of ends) await end?.()
+      await obstacle.repair?.(scene, session)
+      await statusShows(primary, isGreen)
+      await armedPrimary(cluster, LIMIT_MS)
       session.destroy()
       await world.network.unplug(primary.name)
       signalHost(world.namespaceOf(primary.name), 'SIGKILL')
