@@ -3,6 +3,7 @@ import { after, before } from 'node:test'
 import type { Member } from '../harness/member.ts'
 import { until } from '../harness/wait.ts'
 import { assertNoBug } from '../support/looks.ts'
+import { loseLeader } from '../support/lost-host.ts'
 import { BOTH_KINDS, HEAL_MS, SHORT_LEASE, SideBySide } from '../support/side-by-side.ts'
 import { story } from '../support/story.ts'
 
@@ -48,7 +49,7 @@ for (const { title, mode, count } of MODES) {
         await both.configure({ synchronous_mode: mode, synchronous_node_count: count })
         const { leader } = await both.ledBy(kind)
         await synchronous(state)
-        const next = await both.losesLead(leader, () => leader.killHost())
+        const next = await both.losesLead(leader, () => loseLeader(both.cluster, leader))
         await synchronous(state)
         await both.losesLead(next, () => both.switchTo(leader))
         await synchronous(state)

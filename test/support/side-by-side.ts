@@ -11,11 +11,13 @@ import { until } from '../harness/wait.ts'
 import { assertNothingLost } from './looks.ts'
 import { testStore } from './store.ts'
 import { withLogs } from './story.ts'
-import { backElsewhere, whileWriting } from './writing.ts'
+import { backElsewhere, whileWriting, writesGoOn } from './writing.ts'
 
 export const HEAL_MS = 100_000
 /** The shortest timers that Patroni permits. */
 export const SHORT_LEASE = { ttl: 20, loopWait: 2, retryTimeout: 3 }
+/** The clients write throughout waits for a lease, so a higher rate would cost more CPU than the cluster does. */
+const PACE = { everyMs: 30 }
 const NAMES = ['n1', 'n2', 'n3']
 const KINDS: Readonly<Record<string, Kind>> = { m: 'matriarch', p: 'patroni' }
 
@@ -198,10 +200,7 @@ export class SideBySide {
 
   /** Clients write during and after `work`. Asserts that no row is lost, and that only this member takes writes. */
   async keepsLead(leader: Member, work: () => Promise<unknown>): Promise<void> {
-    const { writer, gap } = await whileWriting(this.cluster, work, (writing) => {
-      const now = performance.now()
-      return until('writes go on', HEAL_MS, () => writing.firstWrite(null, now))
-    })
+    const { writer, gap } = await whileWriting(this.cluster, work, (writing) => writesGoOn(writing, HEAL_MS), PACE)
     assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name])
     assertNothingLost(await writer.account())
     process.stdout.write(`    ${this.patroni.kindOf(leader)} stays: gap ${(gap.ms / 1000).toFixed(2)} s\n`)
@@ -214,7 +213,7 @@ export class SideBySide {
    */
   async losesLead(leader: Member, happens: () => Promise<unknown>, windowMs = 0): Promise<Member> {
     const { cluster, patroni } = this
-    const { writer, since, gap } = await whileWriting(cluster, happens, backElsewhere(leader.name, HEAL_MS))
+    const { writer, since, gap } = await whileWriting(cluster, happens, backElsewhere(leader.name, HEAL_MS), PACE)
     const next = await cluster.writable(HEAL_MS)
     await cluster.revive()
     await cluster.healthy(HEAL_MS)

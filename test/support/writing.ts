@@ -21,8 +21,9 @@ export async function whileWriting<T>(
   cluster: Cluster,
   happens: () => Promise<T>,
   over: (writer: Writer, since: number) => Promise<unknown>,
+  pace: { readonly everyMs?: number } = {},
 ): Promise<Written<T>> {
-  const writer = await Writer.start(cluster)
+  const writer = await Writer.start(cluster, pace)
   await sleep(AROUND_MS)
   await until('the writer writes', WRITES_MS, () => writer.acknowledged.length > 20)
   const since = performance.now()

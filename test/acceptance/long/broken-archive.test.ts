@@ -39,7 +39,7 @@ for (const [fault, line, words] of [
     `while restore_command ${fault}, a failover loses no commit, although the standbys have WAL left to replay and one of them crashes`,
     async () => {
       const [old, one, other] = await site.whole()
-      const writer = await Writer.start(site.cluster)
+      const writer = await Writer.start(site.cluster, { everyMs: 50 })
       try {
         site.before('archive', line)
         site.before('restore', line)

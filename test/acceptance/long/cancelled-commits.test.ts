@@ -7,6 +7,7 @@ import { cutReplication } from '../../harness/divergence.ts'
 import type { Member } from '../../harness/member.ts'
 import { Session } from '../../harness/sql.ts'
 import { until } from '../../harness/wait.ts'
+import { loseLeader } from '../../support/lost-host.ts'
 import { testStore } from '../../support/store.ts'
 import { story, withLogs } from '../../support/story.ts'
 
@@ -86,7 +87,7 @@ told(
     await until('both write', LIMIT_MS, () => [guarded, bare].every(({ client }) => client.acknowledged > 20))
     cutReplication(cluster, old)
     await until('both cancel', LIMIT_MS, () => [guarded, bare].every(({ client }) => client.cancels >= 5))
-    await old.killHost()
+    await loseLeader(cluster, old)
     const next = await cluster.writable(LIMIT_MS, { otherThan: old })
     const lost = { guarded: await guarded.lostOn(next), bare: await bare.lostOn(next) }
     assert.ok(lost.guarded === 0 && lost.bare > 0, JSON.stringify(lost))

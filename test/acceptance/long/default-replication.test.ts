@@ -179,7 +179,7 @@ scene(
       const key = await stored(cluster, 'members/n2')
       return key['sync_conversion'] === 'ready' && key['tags'] === undefined
     })
-    const writer = await Writer.start(cluster)
+    const writer = await Writer.start(cluster, { everyMs: 50 })
     await cluster.member('n2').killHost()
     await allowConversion(cluster)
     await until('the mode is in force', LIMIT_MS, async () => (await stored(cluster, 'sync'))['leader'] === 'n1')

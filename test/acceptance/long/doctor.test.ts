@@ -13,6 +13,7 @@ import { query } from '../../harness/sql.ts'
 import { until } from '../../harness/wait.ts'
 import { Authority } from '../../support/certificates.ts'
 import { doctor, installed, parametersOf } from '../../support/doctor.ts'
+import { loseLeader } from '../../support/lost-host.ts'
 import { backupFile, shareRepository, withoutPgBackRest } from '../../support/pgbackrest.ts'
 import { testStore } from '../../support/store.ts'
 import { story } from '../../support/story.ts'
@@ -227,7 +228,7 @@ told(
     // Both replicas get all WAL of a clean shutdown.
     await good.stop(LIMIT_MS)
     assert.equal((await cluster.healthy(LIMIT_MS)).name, leader.name)
-    await leader.killHost()
+    await loseLeader(cluster, leader)
     assert.equal((await cluster.writable(LIMIT_MS)).name, odd.name)
     await until('doctor calls the lost member unknown', LIMIT_MS, async () =>
       (await doctor(cluster)).said.some((one) => one.startsWith(`not_checked ${leader?.name}`)),

@@ -1,4 +1,5 @@
 // Follows docs/monitoring.md#send-a-message-on-a-failover, with a webhook on loopback.
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -12,6 +13,7 @@ import { Cluster } from '../../harness/cluster.ts'
 import { ctl } from '../../harness/ctl.ts'
 import { until } from '../../harness/wait.ts'
 import { adapted, stepOf } from '../../installation/documents.ts'
+import { loseLeader } from '../../support/lost-host.ts'
 import { story } from '../../support/story.ts'
 
 const PAGE = ['docs/monitoring.md', '## Send a message on a failover'] as const
@@ -63,7 +65,7 @@ story(
   async () => {
     await followManual()
     const old = await cluster.healthy(LIMIT_MS)
-    await old.killHost()
+    await loseLeader(cluster, old)
     await cluster.writable(LIMIT_MS, { otherThan: old })
     await until('the webhook has accepted a message', LIMIT_MS, async () => requests.length >= 2)
     await old.start()

@@ -6,6 +6,7 @@ import { Cluster } from '../../harness/cluster.ts'
 import { processTitle, signalAll } from '../../harness/processes.ts'
 import { giveTo, serverUser } from '../../harness/server-user.ts'
 import { until } from '../../harness/wait.ts'
+import { loseLeader } from '../../support/lost-host.ts'
 import { interceptProgram } from '../../support/programs.ts'
 import { story } from '../../support/story.ts'
 
@@ -32,7 +33,7 @@ story(
   async () => {
     const old = await cluster.healthy(LIMIT_MS)
     const next = cluster.members.find((one) => one !== old)
-    await old.killHost()
+    await loseLeader(cluster, old)
     writeFileSync(join(old.dataDir, LEFTOVER), Buffer.alloc(8192, 1))
     giveTo(serverUser(), join(old.dataDir, LEFTOVER))
     await until('the other is promoted', LIMIT_MS, async () => (await next?.report())?.role === 'primary')
@@ -51,7 +52,7 @@ story(
   async () => {
     const old = await cluster.healthy(LIMIT_MS)
     const next = cluster.members.find((one) => one !== old)
-    await old.killHost()
+    await loseLeader(cluster, old)
     await until('the other is promoted', LIMIT_MS, async () => (await next?.report())?.role === 'primary')
     const replay = join(old.folder, 'replay.pid')
     interceptProgram(cluster, old, 'postgres', [

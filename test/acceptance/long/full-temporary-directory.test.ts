@@ -6,6 +6,7 @@ import { cutReplication, divergenceReport } from '../../harness/divergence.ts'
 import type { ConfigDocument } from '../../harness/member.ts'
 import { until } from '../../harness/wait.ts'
 import { fullDirectory } from '../../support/full-directory.ts'
+import { loseLeader } from '../../support/lost-host.ts'
 import { needsRoot } from '../../support/other-user.ts'
 
 const LIMIT_MS = 120_000
@@ -31,7 +32,7 @@ test('initdb, a new copy, a failover and a rewind work with a full temporary dir
     await until('n2 has the table', LIMIT_MS, () => next.sql('SELECT FROM kept'))
     cutReplication(cluster, old)
     await old.sql('INSERT INTO kept VALUES (2)')
-    await old.killHost()
+    await loseLeader(cluster, old)
     await cluster.writable(LIMIT_MS)
     await next.sql('INSERT INTO kept VALUES (3)')
     await old.start()

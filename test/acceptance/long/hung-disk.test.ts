@@ -17,7 +17,7 @@ test(
     onSmallDisks(QUICK, async (cluster, diskOf) => {
       const primary = await armedPrimary(cluster, DISK_LIMIT_MS)
       const postmaster = primary.postmasterPid()
-      const writer = await Writer.start(cluster)
+      const writer = await Writer.start(cluster, { everyMs: 50 })
       try {
         // The disk is frozen for 2 s at a time, for about 25 s in all, which is five times `primary_stall_timeout`.
         for (let i = 0; i < 12; i++) {

@@ -21,7 +21,7 @@ interface Scene {
 function play(failsafe: boolean, steps: (scene: Scene) => Promise<void>): Promise<void> {
   const dcs = { primary_stall_timeout: 5, loop_wait: 10, failsafe_mode: failsafe }
   return onSmallDisks({ dcs, parameters: PARAMETERS, hasRaftLogs: true }, async (cluster, diskOf) => {
-    const writer = await Writer.start(cluster)
+    const writer = await Writer.start(cluster, { everyMs: 50 })
     const whileFrozen: Scene['whileFrozen'] = async (members, wait) => {
       const thaws = await Promise.all(members.map((member) => diskOf(member).freeze()))
       try {

@@ -89,7 +89,7 @@ told(
   'restart --rolling brings a minor update to all members with one switchover and no lost commit, although the command is killed twice and repeated',
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
-    const writer = await Writer.start(cluster)
+    const writer = await Writer.start(cluster, { everyMs: 50 })
     const pids = (): unknown[] => cluster.members.map((member) => member.postmasterPid())
     const atFirst = pids()
     assert.match((await rolling()).stderr, /No member has a pending restart/)
@@ -135,7 +135,7 @@ told(
     const leader = await cluster.healthy(LIMIT_MS)
     const standbys = cluster.members.filter((member) => member !== leader)
     const postmaster = leader.postmasterPid()
-    const writer = await Writer.start(cluster)
+    const writer = await Writer.start(cluster, { everyMs: 50 })
     await breakWalReceiver(leader)
     for (const member of cluster.members) install(member, cluster.programs.postgresBin)
     await leader.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication')

@@ -154,7 +154,7 @@ told('a cluster logs nothing above INFO while it is created and runs', async () 
 })
 
 told('a switchover logs nothing above INFO', async () => {
-  const writer = await Writer.start(cluster)
+  const writer = await Writer.start(cluster, { everyMs: 50 })
   for (let turn = 0; turn < 2; turn += 1) {
     const from = await settled()
     const to = await synchronous(from)

@@ -5,6 +5,7 @@ import { ctl } from '../../harness/ctl.ts'
 import { Pooler } from '../../harness/pooler.ts'
 import { query } from '../../harness/sql.ts'
 import { until } from '../../harness/wait.ts'
+import { loseLeader } from '../../support/lost-host.ts'
 import { withLogs } from '../../support/story.ts'
 
 const LIMIT_MS = 60_000
@@ -33,7 +34,7 @@ test('a router that has no credentials for the REST API logs the refusal, and st
   assert.match(pooler.routerLog(), /not let in \(401/)
   assert.doesNotMatch((await ctl(cluster, ['list'])).stdout, /Routers:/)
 
-  await first.killHost()
+  await loseLeader(cluster, first)
   const second = await cluster.writable(LIMIT_MS, { otherThan: first })
   await until('a client of the pooler writes', LIMIT_MS, () => query(address, 'CREATE TABLE IF NOT EXISTS followed ()'))
   assert.deepEqual(await second.sql("SELECT to_regclass('followed')::text AS name"), [{ name: 'followed' }])

@@ -34,7 +34,7 @@ before(async () => {
   for (const member of cluster.members) onOwnHost(cluster, member)
   await cluster.bootstrap(LIMIT_MS)
   await healed(cluster)
-  writer = await Writer.start(cluster)
+  writer = await Writer.start(cluster, { everyMs: 50 })
 })
 
 after(async () => {

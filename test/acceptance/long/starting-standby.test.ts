@@ -4,6 +4,7 @@ import { Cluster } from '../../harness/cluster.ts'
 import type { ConfigDocument, Member } from '../../harness/member.ts'
 import { Session } from '../../harness/sql.ts'
 import { until } from '../../harness/wait.ts'
+import { loseLeader } from '../../support/lost-host.ts'
 import { testStore } from '../../support/store.ts'
 import { story } from '../../support/story.ts'
 
@@ -71,7 +72,7 @@ async function assertFollows(standby: Member, leader: Member): Promise<void> {
 
 told('a standby that does not accept connections yet follows the new leader after a failover', async () => {
   const { old, next, starting } = await withStartingStandby()
-  await old.killHost()
+  await loseLeader(cluster, old)
   await assertFollows(starting, next)
 })
 
