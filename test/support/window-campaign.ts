@@ -23,7 +23,9 @@ const SEED = Number(process.env['MATRIARCH_WINDOW_SEED'] ?? 1)
  */
 const KINDS = ['lost', 'gap', 'switchover', 'crash', 'lost', 'switchover', 'crash'] as const
 const FAILS_AT_RANDOM = '[ "$(od -An -N1 -tu1 /dev/urandom)" -ge 26 ]'
-const BALLAST = "SELECT pg_logical_emit_message(true, 'ballast', repeat('x', 1000000))"
+const BALLAST = "SELECT pg_logical_emit_message(true, 'ballast', repeat('x', $1))"
+/** Each restore replays the ballast, so only a gap is made with much of it. */
+const BALLAST_BYTES = { steady: 250_000, forGap: 8_000_000 }
 const LEDGER = 'SELECT seq::int FROM ledger'
 /** The tolerance between the writer's clock and the server's. */
 const SLACK_MS = 5
@@ -52,7 +54,9 @@ class Campaign {
   async writeBallast(): Promise<void> {
     while (this.#isWriting) {
       this.#clocks.push([Date.now(), performance.now()])
-      await (await this.#site.cluster.leader().catch(() => null))?.sql(BALLAST).catch(() => null)
+      await (await this.#site.cluster.leader().catch(() => null))
+        ?.sql(BALLAST, [BALLAST_BYTES.steady])
+        .catch(() => null)
       await sleep(200)
     }
   }
@@ -103,6 +107,7 @@ class Campaign {
     const standbys = cluster.members.filter((one) => one !== primary)
     if (isRecycled)
       await until('the standbys have recycled it', LIMIT_MS, async () => {
+        await primary.sql(BALLAST, [BALLAST_BYTES.forGap])
         for (const member of [primary, ...standbys]) await member.sql('CHECKPOINT')
         await sleep(1000)
         return !standbys.some(({ dataDir }) => existsSync(join(dataDir, 'pg_wal', String(row?.['name']))))
