@@ -2,12 +2,14 @@
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
+import type { JsonObject } from '../../src/cluster/text/json.ts'
 import { controllersBinary } from '../harness/kubernetes.ts'
-import { ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
+import { CLUSTERS, ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
 import { kubectl, type OperatorLab, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import { whyNoPods } from '../harness/pods/permission.ts'
 import { startScheduler } from '../harness/pods/scheduler.ts'
 import { sleep, until } from '../harness/wait.ts'
+import { textAt } from '../support/json-paths.ts'
 
 type Settings = Readonly<Record<string, string>>
 
@@ -70,7 +72,9 @@ export function field(object: string, path: string): Promise<string> {
 export const conditionOf = (type: string): string => `.status.conditions[?(@.type=="${type}")].status`
 
 export function eventually(what: string, holds: () => Promise<boolean>): Promise<unknown> {
-  return until(what, SETTLE_MS, () => sleep(500).then(holds))
+  let tries = 0
+  // Most tries start a program, so they are further apart than `until` would make them.
+  return until(what, SETTLE_MS, () => sleep(Math.min(500, 100 * tries++)).then(holds))
 }
 
 /** Waits until `read` gives this text. */
@@ -83,7 +87,21 @@ export function becomes(what: string, read: () => Promise<string | null>, wanted
 }
 
 export function shows(object: string, path: string, wanted: string | RegExp): Promise<unknown> {
-  return becomes(`${path} of ${object}`, () => field(object, path), wanted)
+  let last = { version: '', text: '' }
+  const read = async (): Promise<string> => {
+    const version = await versionOf(object)
+    if (version === '' || version !== last.version) last = { version, text: await field(object, path) }
+    return last.text
+  }
+  return becomes(`${path} of ${object}`, read, wanted)
+}
+
+/** Most waits are for a cluster's status, and need no kubectl while it is unchanged. @returns an empty text for any other object */
+async function versionOf(object: string): Promise<string> {
+  const [, name, namespace = 'default'] = /^pg\/(\S+)(?: -n (\S+))?$/.exec(object) ?? []
+  if (name === undefined) return ''
+  const found = await place.lab.api.call('GET', `${CLUSTERS.replace('default', namespace)}/${name}`)
+  return textAt(found as JsonObject, 'metadata', 'resourceVersion')
 }
 
 /** Restarts the operator with these settings beside those of the example. The old one has ended when this returns. */

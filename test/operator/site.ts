@@ -6,7 +6,7 @@ import type { JsonObject } from '../../src/cluster/text/json.ts'
 import { isGenerationObserved } from '../../src/operator/core/kubernetes.ts'
 import { kubernetesProgram, NAMESPACE } from '../harness/kubernetes.ts'
 import { CLUSTERS, ManagedCluster } from '../harness/operator/managed-cluster.ts'
-import { type OperatorLab, startImageLab } from '../harness/operator/operator-lab.ts'
+import { LEAN_KUBECTL, type OperatorLab, startImageLab } from '../harness/operator/operator-lab.ts'
 import type { Image } from '../harness/pods/container.ts'
 import { whyNoPods } from '../harness/pods/permission.ts'
 import { sleep, until } from '../harness/wait.ts'
@@ -59,7 +59,7 @@ export function story(title: string, tell: () => Promise<void>): void {
 /** Runs a shell line with kubectl, its plugin and helm. @returns its output @throws with its error message */
 export function run(line: string, input = ''): Promise<string> {
   const PATH = [resolve('bin'), dirname(program ?? ''), process.env['PATH']].join(':')
-  const options = { env: { PATH, KUBECONFIG: kubeconfig, HOME: site.lab.folder }, timeout: LIMIT_MS }
+  const options = { env: { ...LEAN_KUBECTL, PATH, KUBECONFIG: kubeconfig, HOME: site.lab.folder }, timeout: LIMIT_MS }
   return new Promise((done, fail) => {
     const child = execFile('sh', ['-c', line], options, (error, out) =>
       error ? fail(new Error(error.message + out)) : done(out),
@@ -84,7 +84,7 @@ export function applyCluster(name: string, spec: object, metadata: object = {}):
   return run('kubectl apply -f -', JSON.stringify(manifest))
 }
 
-const PAUSE_MS = 500
+const PAUSE_MS = 200
 
 /** Waits until a field of the cluster's status fits, for the manifest as it is now. @returns the cluster */
 export function statusSays(name: string, field: string, wanted: RegExp): Promise<JsonObject> {

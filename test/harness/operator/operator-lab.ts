@@ -12,6 +12,8 @@ import { removeTree } from '../remove-tree.ts'
 
 const run = promisify(execFile)
 const KUBECTL_MS = 300_000
+/** These variables save kubectl a good part of its CPU time, most of which goes into its start. */
+export const LEAN_KUBECTL = { GOGC: 'off', GOMAXPROCS: '1' } as const
 
 /** With these settings a deleted manifest takes its claims and Secrets along. */
 export const DELETING = { enable_persistent_volume_claim_deletion: 'true', enable_secrets_deletion: 'true' } as const
@@ -69,7 +71,8 @@ export async function defineKinds(api: Kubernetes): Promise<void> {
 export async function kubectl(api: Kubernetes, args: readonly string[], input = ''): Promise<string> {
   const config = await api.kubeconfig()
   const all = [`--kubeconfig=${config}`, `--cache-dir=${config}.cache`, ...args]
-  const running = run(kubernetesProgram('kubectl') ?? 'kubectl', all, { timeout: KUBECTL_MS })
+  const env = { ...process.env, ...LEAN_KUBECTL }
+  const running = run(kubernetesProgram('kubectl') ?? 'kubectl', all, { timeout: KUBECTL_MS, env })
   running.child.stdin?.on('error', () => {}).end(input)
   return (await running).stdout
 }

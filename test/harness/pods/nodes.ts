@@ -3,15 +3,15 @@ import type { Kubernetes } from '../kubernetes.ts'
 import type { Network } from '../network.ts'
 import { command } from '../shell.ts'
 import { sleep } from '../wait.ts'
+import { follow } from './follow.ts'
 import { serveLogs } from './log-server.ts'
-import type { List, Metadata, PodObject } from './objects.ts'
+import type { Metadata, PodObject } from './objects.ts'
 import { pathOf } from './objects.ts'
 import { Pod, type PodSurroundings } from './pod.ts'
-import { writeServiceNames } from './service-names.ts'
+import { type Endpoints, writeServiceNames } from './service-names.ts'
 import { SIZED_CLASS, SizedVolumes } from './sized-volumes.ts'
 
-const LOOK_EVERY_MS = 200
-const NAMES_EVERY_MS = 500
+const LOOK_EVERY_MS = 100
 const HEARTBEAT_EVERY_MS = 3000
 const CAPACITY = { cpu: '8', memory: '32Gi', pods: '100' }
 
@@ -66,15 +66,20 @@ export class Nodes {
   async start(): Promise<void> {
     const { folder, nodeAddress } = this.#surroundings
     const status = await serveLogs(folder, nodeAddress, this.#closing.signal)
-    await writeServiceNames(this.#api, folder)
+    writeServiceNames([], folder)
     for (const { name } of this.#nodes) {
       const metadata = { name, labels: { 'kubernetes.io/hostname': name } }
       await this.#api.call('POST', '/api/v1/nodes', { metadata, status })
     }
+    const { signal } = this.#closing
+    const pods = await follow<PodObject>(this.#api, '/api/v1/pods', signal)
+    const claims = await follow<Claim>(this.#api, '/api/v1/persistentvolumeclaims', signal)
+    const endpoints = await follow<Endpoints>(this.#api, '/api/v1/endpoints', signal)
     this.#work = Promise.all([
+      ...[pods, claims, endpoints].map(({ ended }) => ended),
       this.#repeat(HEARTBEAT_EVERY_MS, () => this.#beat()),
-      this.#repeat(LOOK_EVERY_MS, () => this.#look()),
-      this.#repeat(NAMES_EVERY_MS, () => writeServiceNames(this.#api, folder)),
+      this.#repeat(LOOK_EVERY_MS, () => this.#look(pods.items(), claims.items())),
+      this.#repeat(LOOK_EVERY_MS, async () => writeServiceNames(endpoints.items(), folder)),
     ])
   }
 
@@ -148,10 +153,8 @@ export class Nodes {
     }
   }
 
-  async #look(): Promise<void> {
-    const answer = await this.#api.ask('GET', '/api/v1/pods')
-    if (answer?.status !== 200) return
-    const { items } = answer.json as List<PodObject>
+  async #look(items: readonly PodObject[] | null, claims: readonly Claim[] | null): Promise<void> {
+    if (items === null || claims === null) return
     const names = items.flatMap(({ spec }) => spec.nodeName ?? [])
     for (const object of items) {
       if (object.spec.nodeName !== undefined) await this.#tell(object)
@@ -161,8 +164,7 @@ export class Nodes {
     for (const { pods, isUp } of this.#nodes) {
       for (const [uid, pod] of pods) if (isUp && !there.has(uid)) pod.update(null)
     }
-    const claims = await this.#api.ask('GET', '/api/v1/persistentvolumeclaims')
-    if (claims?.status === 200) for (const claim of (claims.json as List<Claim>).items) await this.#provide(claim)
+    for (const claim of claims) await this.#provide(claim)
   }
 
   /**

@@ -1,10 +1,9 @@
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Kubernetes } from '../kubernetes.ts'
 import type { Image } from './container.ts'
-import type { List, Metadata } from './objects.ts'
+import type { Metadata } from './objects.ts'
 
-interface Endpoints {
+export interface Endpoints {
   readonly metadata: Metadata
   readonly subsets?: readonly { readonly addresses?: readonly { readonly ip: string }[] }[]
 }
@@ -20,17 +19,18 @@ export function withServiceNames(image: Image, folder: string): Image {
   }
 }
 
-export async function writeServiceNames(api: Kubernetes, folder: string): Promise<void> {
-  const answer = await api.ask('GET', '/api/v1/endpoints')
-  if (answer?.status !== 200) return
-  const lines = (answer.json as List<Endpoints>).items.flatMap(({ metadata: { name, namespace }, subsets = [] }) => {
+/** @param all `null` keeps the names as they are */
+export function writeServiceNames(all: readonly Endpoints[] | null, folder: string): void {
+  if (all === null) return
+  const lines = all.flatMap(({ metadata: { name, namespace }, subsets = [] }) => {
     const full = `${name}.${namespace}`
     return subsets.flatMap(({ addresses = [] }) =>
       addresses.map(({ ip }) => `${ip} ${name} ${full} ${full}.svc ${full}.svc.cluster.local\n`),
     )
   })
-  const file = join(folder, 'names/hosts')
+  const [file, text] = [join(folder, 'names/hosts'), `127.0.0.1 localhost\n${lines.join('')}`]
+  if (existsSync(file) && readFileSync(file, 'utf8') === text) return
   mkdirSync(join(folder, 'names'), { recursive: true })
-  writeFileSync(`${file}.new`, `127.0.0.1 localhost\n${lines.join('')}`)
+  writeFileSync(`${file}.new`, text)
   renameSync(`${file}.new`, file)
 }
