@@ -1,8 +1,9 @@
 // Four nodes with real kubelets. Node 0 is tainted, and has the control plane, DNS and the clients.
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { pauseImage } from '../../scripts/provision/node-runtime.ts'
 import { sh } from '../harness/checkouts.ts'
+import { commandsOfManual } from '../harness/operator/manual.ts'
 import { command } from '../harness/shell.ts'
 import { sleep, until } from '../harness/wait.ts'
 import { ControlPlane, kubectl } from './control-plane.ts'
@@ -50,12 +51,8 @@ export async function installChart(checkout = '.', image = imageOf()): Promise<v
   await runFromManual(checkout, /^helm install .*--create-namespace/, image)
 }
 
-/** Runs the first block of commands in `docs/operator.md` that matches, with this image in the place of the reader's. A rollback returns to the installation. */
 export async function runFromManual(checkout: string, block: RegExp, image: string): Promise<void> {
-  const page = readFileSync(join(checkout, 'docs/operator.md'), 'utf8')
-  const script = page.split(/^```.*\n/m).find((text, i) => i % 2 === 1 && block.test(text))
-  if (script === undefined) throw new Error(`docs/operator.md has no commands that match ${block}`)
-  await sh(checkout, script.replace(/(YOUR|NEW|OLD)-IMAGE/g, image).replace('REVISION', '1'))
+  await sh(checkout, commandsOfManual(checkout, block, image))
 }
 
 const STORAGE_CLASS = {

@@ -57,7 +57,6 @@ behaviour('the new operator confines the team, replaces no pod and locks out no 
   const intruder = ask('shop/shop_writer_user', 'orders', 'SELECT pg_sleep(600)')
   await becomes('its session', () => sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), '1')
   await upgradeOperator()
-  await run('rollout status deploy/postgres-operator -n postgres-operator')
   assert.match(await intruder, /terminating connection due to administrator command/)
   await becomes('the template', () => sql('SELECT count(*) FROM pg_extension', 'template1'), '1')
   assert.match(await ask('shop/shop_reader_user', 'orders', 'SELECT'), CONFINED)

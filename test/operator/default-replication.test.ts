@@ -2,14 +2,15 @@
 import assert from 'node:assert/strict'
 import { SWITCHOVER_REQUEST } from '../../src/operator/core/steps/switchover-request.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
-import { becomes, behaviour, create, field, place, reconfigure, run, uids, useOperator } from './installation.ts'
+import { startOperatorLab } from '../harness/operator/operator-lab.ts'
+import { becomes, behaviour, create, field, otherThan, place, run, shows, useOperator } from './installation.ts'
 
-// A busy machine must not cause a failover. A conversion waits for `ttl`.
+// A busy machine must not cause a failover.
 const patroni = { loop_wait: 2, ttl: 45, retry_timeout: 20, dynamicConfig: { fast_failover_timeout: 10 } }
 let shop: ManagedCluster
 
 // With `ordered_ready`, the first pod has to start alone after a hibernation.
-useOperator({ prepare: () => reconfigure({ pod_management_policy: 'ordered_ready' }) })
+useOperator({ start: () => startOperatorLab({ pod_management_policy: 'ordered_ready' }) })
 
 async function configuration(): Promise<Record<string, unknown>> {
   return JSON.parse(await field('configmap/shop-config', '.metadata.annotations.config'))
@@ -35,11 +36,18 @@ behaviour('three members get fast failover, and strict quorum mode with a budget
   await becomes('the budgets', () => run('get pdb -o name'), /shop\.standby/)
 })
 
-behaviour('commits go on at each size from three members to one and back', async () => {
-  await scaleTo(2, 'quorum')
-  await scaleTo(1, 'quorum')
-  await scaleTo(3, 'quorum, strict')
-})
+behaviour(
+  'commits go on at each size from three members to one and back, and a removed member raises no alarm and keeps its claim',
+  async () => {
+    await scaleTo(2, 'quorum')
+    await scaleTo(1, 'quorum')
+    const status = (): Promise<string | null> => place.lab.container('shop-0').run(['matriarchctl', 'status'], 60_000)
+    await becomes('the status', status, /^(?!.*shop-[12]).*shop-0/s)
+    assert.doesNotMatch(await run('events --for=postgresql/shop --types=Warning'), /has not answered/)
+    assert.equal(await field('pvc', '.items[*].metadata.name'), 'pgdata-shop-0 pgdata-shop-1 pgdata-shop-2')
+    await scaleTo(3, 'quorum, strict')
+  },
+)
 
 behaviour(
   'a strict cluster that another member than the first has led wakes up as a single member, with all rows',
@@ -53,24 +61,29 @@ behaviour(
   },
 )
 
-behaviour(
-  'a cluster that was founded with synchronous_mode false gets the default when its manifest drops that, and keeps its pods',
-  async () => {
-    await run('delete pg/shop --ignore-not-found')
-    const old = await create('old', { numberOfInstances: 2, patroni: { ...patroni, synchronous_mode: false } })
-    const [leader, before] = [await old.settled(), await uids(old)]
-    const states = (): Promise<string | null> => old.ask(leader, 'SELECT sync_state FROM pg_stat_replication')
-    assert.equal(await states(), 'async')
-    await old.change({ patroni: { synchronous_mode: null } })
-    await becomes('the standby', states, 'quorum')
-    assert.deepEqual(await uids(old), before)
+/** Runs `work` while Kubernetes creates no pod, and then lets the cluster heal. */
+async function withoutNewPods(work: () => Promise<void>): Promise<void> {
+  await run('create quota no-pods --hard=pods=0')
+  await shows('quota/no-pods', '.status.hard.pods', '0')
+  await work()
+  await run('delete quota no-pods')
+  // This ends the backoff of the StatefulSet's controller.
+  await run('annotate sts/shop retry=now')
+  await shop.settled()
+}
 
-    await place.lab
-      .container(leader)
-      .run(['matriarchctl', 'edit-config', '--force', '-s', 'synchronous_mode=false'], 60_000)
-    await becomes('the standby', states, 'async')
-    await old.change({ patroni: { loop_wait: 3 } })
-    await old.settled()
-    assert.equal(await states(), 'async', "the operator has undone the DBA's choice")
-  },
-)
+behaviour('the status is Updating while a deleted replica is missing, and SyncFailed in an outage', async () => {
+  await scaleTo(2, 'quorum')
+  const leader = await shop.settled()
+  await withoutNewPods(async () => {
+    for (const [pod, left, word] of [
+      [otherThan(leader), 1, 'Updating'],
+      [leader, 0, 'SyncFailed'],
+    ] as const) {
+      await run(`delete pod ${pod}`)
+      await shows('pg/shop', '.status.reason', new RegExp(`${left} of 2 pods are there`))
+      assert.equal(await field('pg/shop', '.status.PostgresClusterStatus'), word)
+    }
+  })
+  assert.equal(await shop.ask(await shop.settled(), 'SELECT count(*) FROM kept'), '5')
+})

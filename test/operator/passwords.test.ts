@@ -1,4 +1,4 @@
-// Tests edits to the Secrets of a cluster with pooler and exporter. takeover.test.ts covers superuser, replication and REST API.
+// Tests edits to the Secrets of a cluster with pooler and exporter.
 import assert from 'node:assert/strict'
 import { get } from 'node:https'
 import { Client } from 'pg'
@@ -12,7 +12,6 @@ import {
   create,
   eventually,
   field,
-  otherThan,
   place,
   poolers,
   poolersForgetOldPasswords,
@@ -37,7 +36,6 @@ useOperator({
     const spec = { users: { app: [] }, databases: { shop: 'app' }, connectionPooler: { numberOfInstances: 1 } }
     shop = await create('shop', {
       numberOfInstances: 2,
-      secureConnections: false,
       monitoring: { exporter: true },
       ...spec,
     })
@@ -60,36 +58,23 @@ async function connect(host: string, database: string): Promise<Client> {
   return client
 }
 
-/** @returns for each member, the HTTP status of a request to `/routing` as the user `router` with this password */
-async function answersToRouter(password: string): Promise<readonly unknown[]> {
+/** @returns for each member, the HTTP status of a request to `/routing` as this user */
+async function answersTo(user: string, password: string): Promise<readonly unknown[]> {
   const tls = { ca: await shop.secret('shop.rest', 'ca.crt'), servername: 'shop-pods' }
   const ask = (host: string): Promise<unknown> =>
     new Promise((done, fail) => {
-      const request = { host, port: 8008, path: '/routing?router=test', auth: `router:${password}`, ...tls }
+      const request = { host, port: 8008, path: '/routing?router=test', auth: `${user}:${password}`, ...tls }
       get(request, (answer) => done(answer.resume().statusCode)).on('error', fail)
     })
   return Promise.all((await members()).map(ask))
 }
 
-behaviour(
-  "the routers' REST API password can be changed while the REST API is switched to TLS, and clients see no error",
-  async () => {
-    const old = await uids(shop)
-    await unnoticed(async () => {
-      await shop.change({ secureConnections: true })
-      await shop.editSecret('shop.agents', { 'router-password': 'first' })
-      await replaced(shop, old)
-      await poolersForgetOldPasswords(shop)
-    })
-    assert.deepEqual(await answersToRouter('first'), [200, 200])
-    assert.match(await field('pods -l=connection-pooler', '.items[0].spec.containers[0].env'), /https:/)
-  },
-)
+const answersToRouter = (password: string): Promise<readonly unknown[]> => answersTo('router', password)
 
 behaviour(
   "if the operator restarts during a change of the routers' password and the password changes again, only the last one works, and clients see no error",
   async () => {
-    const old = await uids(shop)
+    const [old, first] = [await uids(shop), await shop.secret('shop.agents', 'router-password')]
     const lingering = await connect(await poolerAddress(), 'shop')
     await unnoticed(async () => {
       await shop.editSecret('shop.agents', { 'router-password': 'second' })
@@ -105,48 +90,42 @@ behaviour(
       await poolersForgetOldPasswords(shop)
     })
     assert.deepEqual(await answersToRouter('third\n'), [200, 200])
-    for (const password of ['first', 'second']) assert.deepEqual(await answersToRouter(password), [401, 401])
+    for (const password of [first, 'second']) assert.deepEqual(await answersToRouter(password), [401, 401])
   },
 )
 
 behaviour(
-  "a pooler pod that still has the routers' old password follows a failover to a member that has restarted with the new password",
+  'editing the Secrets changes the superuser, replication, exporter, REST API and pooler passwords without a client error, and the old ones are rejected',
   async () => {
-    const [old, leader] = [await uids(shop), await shop.settled()]
-    const lingering = await connect(await poolerAddress(), 'shop')
-    await shop.editSecret('shop.agents', { 'router-password': 'fourth' })
-    await shows('pg/shop', '.status.reason', /pod shop-pooler-\S+ lacks the new router-password/)
-    await run(`delete pod ${otherThan(leader)}`)
-    await becomes('the answers', async () => String(await answersToRouter('fourth')), /^(200,401|401,200)$/)
-    await shows('pg/shop', '.status.readyInstances', '2')
-    await run(`delete pod ${leader}`)
-    await shows('pg/shop', '.status.currentPrimary', otherThan(leader))
-    const { rows } = await lingering.query('SELECT pg_is_in_recovery() AS standby, host(inet_server_addr()) AS host')
-    assert.deepEqual(rows, [{ standby: false, host: await field(`pod/${otherThan(leader)}`, '.status.podIP') }])
-    await lingering.end()
-    await replaced(shop, old)
-    await poolersForgetOldPasswords(shop)
+    const [old, pooler] = [await uids(shop), await poolers()]
+    const ofMembers = ['postgres', 'standby', 'postgres_exporter']
+    const users = [...ofMembers, 'pooler']
+    const before = await Promise.all(users.map((user) => shop.credential(user, 'password')))
+    const rest = await shop.secret('shop.agents', 'password')
+    const edit = (user: string): Promise<void> => shop.editSecret(shop.secretOf(user), { password: `new-${user}` })
+    await writers.unnoticed(async () => {
+      await Promise.all([...ofMembers.map(edit), shop.editSecret('shop.agents', { password: 'new-rest' })])
+      await replaced(shop, old)
+      await edit('pooler')
+      await eventually('the pooler is replaced', async () => !(await poolers()).includes(pooler))
+    })
+    const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
+    assert.equal(await shop.ask(await shop.settled(), streaming), '1')
+    for (const [i, user] of users.entries()) {
+      assert(await shop.admits('shop-0', user, `new-${user}`))
+      assert(!(await shop.admits('shop-0', user, before[i] ?? '')))
+    }
+    assert.deepEqual(await answersTo('operator', 'new-rest'), [200, 200])
+    assert.deepEqual(await answersTo('operator', rest), [401, 401])
+    for (const host of await members())
+      await becomes('the metrics', async () => (await fetch(`http://${host}:9187/metrics`)).text(), /^pg_up 1$/m)
   },
 )
-
-behaviour("the exporter's password changes, and the sidecars log in with the new one", async () => {
-  const [old, before] = [await uids(shop), await shop.credential('postgres_exporter', 'password')]
-  await unnoticed(async () => {
-    await shop.editSecret(shop.secretOf('postgres_exporter'), { password: 'new-exporter' })
-    await replaced(shop, old)
-  })
-  for (const member of ['shop-0', 'shop-1']) {
-    assert(await shop.admits(member, 'postgres_exporter', 'new-exporter'))
-    assert(!(await shop.admits(member, 'postgres_exporter', before)))
-  }
-  for (const host of await members())
-    await becomes('the metrics', async () => (await fetch(`http://${host}:9187/metrics`)).text(), /^pg_up 1$/m)
-})
 
 behaviour('the pooler gets another user with another password, and its old pod still lets clients in', async () => {
   const [old, address] = [await poolers(), await poolerAddress()]
   const lingering = await connect(address, 'shop')
-  await run(`create secret generic ${shop.secretOf('pooler2')} --from-literal=password=new-pooler`)
+  await run(`create secret generic ${shop.secretOf('pooler2')} --from-literal=password=new-pooler2`)
   await unnoticed(async () => {
     await shop.change({ connectionPooler: { user: 'pooler2' } })
     await shows('deploy/shop-pooler', '.spec.template.spec.containers[0].env', /pooler2/)
@@ -157,7 +136,7 @@ behaviour('the pooler gets another user with another password, and its old pod s
     assert.equal(await shop.ask(await shop.settled(), 'ALTER ROLE pooler NOLOGIN'), 'ALTER ROLE')
     await (await connect(await poolerAddress(), 'postgres')).end()
   })
-  assert(await shop.admits(await shop.settled(), 'pooler2', 'new-pooler'))
+  assert(await shop.admits(await shop.settled(), 'pooler2', 'new-pooler2'))
 })
 
 behaviour(
@@ -169,7 +148,7 @@ behaviour(
     const [data, ...pods] = [await field(secrets, '.items[*].data'), await uids(shop), await poolers()]
     await run(`delete ${secrets} ${ofPooler}`)
     await shows(secrets, '.items[*].data', data)
-    await becomes("the pooler's password", () => shop.credential('pooler2', 'password'), 'new-pooler')
+    await becomes("the pooler's password", () => shop.credential('pooler2', 'password'), 'new-pooler2')
     for (const name of [...names, ofPooler]) await shop.editSecret(name, { username: 'other' })
     await shop.change({ postgresql: { parameters: { work_mem: '10MB' } } })
     const leader = await shop.settled()

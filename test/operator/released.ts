@@ -1,23 +1,29 @@
 // An operator and an image of a release, to be replaced by those of this checkout.
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { after } from 'node:test'
 import { buildRelease, sh } from '../harness/checkouts.ts'
-import { defineKinds, kubectl, type OperatorLab, startImageLab } from '../harness/operator/operator-lab.ts'
+import { kubernetesProgram } from '../harness/kubernetes.ts'
+import { commandsOfManual } from '../harness/operator/manual.ts'
+import { type OperatorLab, startImageLab } from '../harness/operator/operator-lab.ts'
 import type { Image } from '../harness/pods/container.ts'
 import { memberImage } from '../harness/pods/image.ts'
 import { stagePrograms } from '../harness/programs.ts'
 import { removeTree } from '../harness/remove-tree.ts'
-import { place, run, useOperator } from './installation.ts'
+import { place, run, shows, useOperator } from './installation.ts'
 
 const PROGRAMS = ['operator', 'router', 'image/configure', 'image/pooler', 'image/label-pod', 'image/fetch-backup']
 export const OLD_IMAGE = 'registry.example/matriarch:released'
 export const NEW_IMAGE = 'registry.example/matriarch:latest'
 
-const apply = (objects: string): Promise<string> =>
-  kubectl(place.lab.api, ['apply', '--validate=false', '-f', '-'], objects)
+/** Runs a block of commands of that checkout's manual. */
+export async function followManual(checkout: string, block: RegExp, image: string): Promise<void> {
+  const lab = 'export KUBECONFIG=$1 HOME=$2 PATH=$3:$PATH'
+  const places = [await place.lab.api.kubeconfig(), place.lab.folder, dirname(kubernetesProgram('helm') ?? '')]
+  await sh(checkout, `${lab}\n${commandsOfManual(checkout, block, image)}`, ...places)
+}
 
 /**
  * Installs the operator of this commit for the tests of a file.
@@ -45,20 +51,20 @@ export function useReleasedOperator(
     start,
     lacks: spawnSync('git', ['cat-file', '-e', commit]).status !== 0 && `this checkout's history lacks ${commit}`,
     prepare: async () => {
-      await apply(await sh(release, '"$1" dist/operator.cjs definition', process.execPath))
+      await followManual(release, /^helm install .*--create-namespace/, OLD_IMAGE)
       await run('wait --for=condition=Established --timeout=120s crd --all')
-      await apply(
-        readFileSync(join(release, 'examples/operator/operator.yaml'), 'utf8').replaceAll(NEW_IMAGE, OLD_IMAGE),
-      )
       await prepare()
     },
   })
   after(() => removeTree(folder))
 }
 
-/** Installs the CRDs, the RBAC and the operator of this checkout. Clusters keep the released image. */
-export async function upgradeOperator(): Promise<void> {
-  await defineKinds(place.lab.api)
-  const objects = readFileSync('examples/operator/operator.yaml', 'utf8')
-  await apply(objects.replace(`docker_image: ${NEW_IMAGE}`, `docker_image: ${OLD_IMAGE}`))
+/** Upgrades the CRDs, the RBAC and the operator, and waits until the old one has ended. Clusters keep the released image. */
+export const upgradeOperator = (): Promise<void> => replaceOperator(/^helm upgrade .*"image=NEW-IMAGE/m, NEW_IMAGE)
+
+export const rollOperatorBack = (): Promise<void> => replaceOperator(/^helm rollback/m, OLD_IMAGE)
+
+async function replaceOperator(commands: RegExp, image: string): Promise<void> {
+  await followManual('.', commands, image)
+  await shows('pods -n postgres-operator', '.items[*].spec.containers[0].image', image)
 }

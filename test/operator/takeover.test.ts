@@ -1,11 +1,15 @@
-// Upgrades a cluster with backups and a pooler that the previous release created: first the operator, then the image. Finally the system passwords are changed.
+// A cluster of the previous release goes to this one and back, by the commands of the manual and under writes. It has two members, backups and a
+// pooler, and its manifest names no setting of the agents.
 import assert from 'node:assert/strict'
-import { get } from 'node:https'
+import { after } from 'node:test'
 import { PREVIOUS_RELEASE } from '../harness/checkouts.ts'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { kubectl } from '../harness/operator/operator-lab.ts'
+import type { ServerAddress } from '../harness/sql.ts'
+import { Ledger, WRITE_LIMIT_MS, WritingClient } from '../harness/writing-client.ts'
 import {
+  becomes,
   behaviour,
   conditionOf,
   create,
@@ -13,19 +17,32 @@ import {
   field,
   place,
   poolers,
-  poolersForgetOldPasswords,
-  reconfigure,
-  replaced,
-  run,
   shows,
   uids,
 } from './installation.ts'
-import { NEW_IMAGE, upgradeOperator, useReleasedOperator } from './released.ts'
+import {
+  followManual,
+  NEW_IMAGE,
+  OLD_IMAGE,
+  rollOperatorBack,
+  upgradeOperator,
+  useReleasedOperator,
+} from './released.ts'
 
+const ledger = new Ledger('written')
 let shop: ManagedCluster
+let pooled: Clients
+/** It writes through the primary's Service from the first step to the last, and connects again after each error. */
+let writer: WritingClient | undefined
 
-const clients = (service: string, user = 'app'): Clients =>
-  new Clients(place, shop, { service, user, database: 'shop' })
+async function primary(): Promise<ServerAddress> {
+  const [host] = await shop.addresses('shop')
+  assert.ok(host, 'the Service has a pod')
+  const password = await shop.credential('app', 'password')
+  return { host, port: 5432, user: 'app', password, database: 'shop', requiresTls: true }
+}
+
+after(() => writer?.cut())
 
 useReleasedOperator(PREVIOUS_RELEASE, async () => {
   const claim = { accessModes: ['ReadWriteMany'], resources: { requests: { storage: '1Gi' } } }
@@ -36,6 +53,7 @@ useReleasedOperator(PREVIOUS_RELEASE, async () => {
   )
   shop = await create('shop', {
     numberOfInstances: 2,
+    patroni: undefined,
     users: { app: [] },
     databases: { shop: 'app' },
     connectionPooler: { numberOfInstances: 1 },
@@ -45,98 +63,89 @@ useReleasedOperator(PREVIOUS_RELEASE, async () => {
     ],
   })
   await shop.settled()
-  await clients('shop').prepare()
+  pooled = new Clients(place, shop, { service: 'shop-pooler', user: 'app', database: 'shop' })
+  await pooled.prepare()
   await shows('pg/shop', '.status.backup.last', /^\d+-\d+F$/)
+  await ledger.open(await primary())
+  writer = new WritingClient({
+    target: async () => ({ name: 'shop', server: await primary() }),
+    work: (session, name) =>
+      ledger.write(name, (seq) =>
+        session.query('INSERT INTO written VALUES ($1)', [seq], WRITE_LIMIT_MS).then(() => ({})),
+      ),
+    everyMs: 50,
+    retryMs: 200,
+    patienceMs: 30_000,
+  })
 })
 
-const unnoticed = (work: () => Promise<unknown>): Promise<void> => clients('shop-pooler').unnoticed(work)
-
-function poolerReplaced(old: string): Promise<unknown> {
-  return eventually('the pooler is replaced', async () => !(await poolers()).includes(old))
+/** Asserts that the pooler's clients see no error, and that the primary takes writes afterwards and has every acknowledged row. */
+async function underWrites(work: () => Promise<unknown>): Promise<void> {
+  await pooled.unnoticed(work)
+  const rows = ledger.acknowledged.length
+  await eventually('the writer goes on', async () => ledger.acknowledged.length > rows)
+  assert.deepEqual((await ledger.account(await primary())).lost, [])
 }
 
-behaviour(
-  'the upgraded operator manages the existing cluster without changing a pod or a pod template, and reports its archiving and last backup as successful',
-  async () => {
-    const state = async (): Promise<readonly unknown[]> => [
-      await uids(shop),
-      await poolers(),
-      await field('sts/shop deploy/shop-pooler', '.items[*].spec.template'),
-    ]
-    const before = await state()
-    await unnoticed(async () => {
-      await upgradeOperator()
-      await run('rollout status deploy/postgres-operator -n postgres-operator')
-      await shows('pg/shop', conditionOf('ContinuousArchiving'), 'True')
-      await shop.change({ postgresql: { parameters: { work_mem: '9MB' } } })
-      assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '9MB')
-    })
-    assert.deepEqual(await state(), before)
-    assert.equal(await field('pg/shop', conditionOf('LastBackupSucceeded')), 'True')
-  },
-)
+const standby = async (): Promise<string | null> =>
+  shop.ask(await shop.settled(), 'SELECT state, sync_state FROM pg_stat_replication')
 
-behaviour(
-  "while the pods still run the old image, the routers' password can be changed, and the pooler reaches the primary afterwards",
-  async () => {
-    const old = await uids(shop)
-    await shop.editSecret('shop.agents', { 'router-password': 'new-router' })
-    await replaced(shop, old)
-    await poolersForgetOldPasswords(shop)
-    assert.equal(await clients('shop-pooler').ask('SELECT pg_is_in_recovery()'), 'f')
-  },
-)
-
-behaviour(
-  'when the operator is configured with the new image, it replaces the members and the pooler without a client error',
-  async () => {
-    const [old, pooler] = [await uids(shop), await poolers()]
-    await unnoticed(async () => {
-      await reconfigure({})
-      await replaced(shop, old)
-      await poolerReplaced(pooler)
-    })
-    assert.equal(await field('pods', '.items[*].spec.containers[0].image'), Array(3).fill(NEW_IMAGE).join(' '))
-  },
-)
-
-const editUser = (user: string): Promise<unknown> => shop.editSecret(shop.secretOf(user), { password: `new-${user}` })
-
-/** @returns the HTTP status with which the leader's REST API answers a request that is authenticated as `login` (user:password) */
-async function answerTo(login: string): Promise<number | undefined> {
-  const [host] = await shop.addresses('shop')
-  const tls = { ca: await shop.secret('shop.rest', 'ca.crt'), servername: 'shop-pods' }
-  return new Promise((done, fail) => {
-    const request = { host, port: 8008, path: '/routing?router=test', auth: login, ...tls }
-    get(request, (answer) => done(answer.resume().statusCode)).on('error', fail)
+/** Asserts that the next operator carries out a change of the manifest, and touches neither a pod nor a pod template. */
+async function changeOperator(change: () => Promise<void>, work_mem: string): Promise<void> {
+  const state = async (): Promise<readonly unknown[]> => [
+    await uids(shop),
+    await poolers(),
+    await field('pods', '.items[*].status.containerStatuses[*].restartCount'),
+    await field('sts/shop deploy/shop-pooler', '.items[*].spec.template'),
+  ]
+  const before = await state()
+  await underWrites(async () => {
+    await change()
+    await shop.change({ postgresql: { parameters: { work_mem } } })
+    assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), work_mem)
   })
+  assert.deepEqual(await state(), before)
 }
 
-behaviour(
-  'editing the Secrets changes the superuser, replication, REST API and pooler passwords without a client error, and the old passwords are then rejected',
-  async () => {
-    const [old, pooler] = [await uids(shop), await poolers()]
-    const users = ['postgres', 'standby', 'pooler']
-    const before = await Promise.all(users.map((user) => shop.credential(user, 'password')))
-    const rest = await shop.secret('shop.agents', 'password')
-    await unnoticed(async () => {
-      await Promise.all([
-        editUser('postgres'),
-        editUser('standby'),
-        shop.editSecret('shop.agents', { password: 'new-rest' }),
-      ])
-      await replaced(shop, old)
-      await editUser('pooler')
-      await poolerReplaced(pooler)
-      await shop.change({ postgresql: { parameters: { work_mem: '10MB' } } })
-      assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), '10MB')
-    })
-    const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
-    assert.equal(await clients('shop', 'postgres').ask(streaming), '1')
-    for (const [i, user] of users.entries()) {
-      assert(await shop.admits('shop-0', user, `new-${user}`))
-      assert(!(await shop.admits('shop-0', user, before[i] ?? '')))
-    }
-    assert.deepEqual([await answerTo('operator:new-rest'), await answerTo(`operator:${rest}`)], [200, 401])
-  },
-)
+async function changeImage(commands: RegExp, image: string): Promise<void> {
+  await followManual('.', commands, image)
+  await shows('pods', '.items[*].spec.containers[0].image', Array(3).fill(image).join(' '))
+  await shop.settled()
+}
+
+async function archives(): Promise<void> {
+  const leader = await shop.settled()
+  const file = await shop.ask(leader, 'SELECT pg_walfile_name(pg_switch_wal())')
+  const question = `SELECT last_archived_wal >= '${file}' FROM pg_stat_archiver`
+  await becomes(`${file} is archived`, () => shop.ask(leader, question), 't')
+  for (const type of ['ContinuousArchiving', 'LastBackupSucceeded', 'RecoveryWindowIntact'])
+    await shows('pg/shop', conditionOf(type), 'True')
+}
+
+behaviour('the upgraded operator replaces no pod, and the cluster stays asynchronous on the old image', async () => {
+  assert.equal(await standby(), 'streaming|async')
+  await changeOperator(upgradeOperator, '9MB')
+  assert.equal(await standby(), 'streaming|async')
+  await archives()
+})
+
+behaviour('with the new image the cluster is converted to quorum commit, and loses no row', async () => {
+  await underWrites(async () => {
+    await changeImage(/^helm upgrade .*docker_image=NEW-IMAGE/m, NEW_IMAGE)
+    await becomes('the standby', standby, 'streaming|quorum')
+  })
+  await shows('pg/shop', conditionOf('FailoverReady'), 'True')
+  await archives()
+})
+
+behaviour('the converted cluster returns to the old image, and loses no row', async () => {
+  await underWrites(() => changeImage(/^helm upgrade .*docker_image=OLD-IMAGE/m, OLD_IMAGE))
+  await becomes('the standby', standby, 'streaming|quorum')
+  await archives()
+})
+
+behaviour('the old operator takes the cluster back, replaces no pod, and makes it asynchronous again', async () => {
+  await changeOperator(rollOperatorBack, '10MB')
+  await becomes('the standby', standby, 'streaming|async')
+  await archives()
+})
