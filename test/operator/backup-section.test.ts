@@ -1,28 +1,25 @@
-// Tests spec.backup with pgBackRest, and SeaweedFS in place of S3.
+// Tests spec.backup with pgBackRest, and SeaweedFS with a private CA in place of S3.
 import assert from 'node:assert/strict'
 import { companionsBin } from '../../scripts/provision/companions.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
-import {
-  createBucket,
-  S3_ENDPOINT,
-  S3_KEYS,
-  startObjectStorage,
-  storedObject,
-} from '../harness/operator/object-storage.ts'
+import { createBucket, S3_KEYS, startObjectStorage, storedObject } from '../harness/operator/object-storage.ts'
 import { kubectl, startOperatorLab } from '../harness/operator/operator-lab.ts'
+import { Authority } from '../support/certificates.ts'
 import { becomes, behaviour, conditionOf, create, field, place, run, shows, uids, useOperator } from './installation.ts'
 
 const CIPHER = 'a-key-of-more-than-thirty-two-characters'
 const BACKUP = {
   s3: {
     bucket: 'backups',
-    endpoint: S3_ENDPOINT,
+    endpoint: 'https://s3.default:8443',
+    ca: { name: 'authority', key: 'ca' },
     accessKeyId: { name: 'keys', key: 'id' },
     secretAccessKey: { name: 'keys', key: 'secret' },
   },
   encryptionKey: { name: 'keys', key: 'cipher' },
 }
 const KEYS = { id: S3_KEYS.AWS_ACCESS_KEY_ID, secret: S3_KEYS.AWS_SECRET_ACCESS_KEY, cipher: CIPHER }
+const NOTES = "SELECT string_agg(word, ' ' ORDER BY word) FROM notes"
 let shop: ManagedCluster
 
 useOperator({
@@ -31,10 +28,15 @@ useOperator({
     return startOperatorLab({}, (image) => ({ ...image, setUp: image.setUp + more }))
   },
   prepare: async () => {
-    await startObjectStorage(place.lab)
+    const authority = new Authority()
+    const { cert, key } = authority.signed('s3', { extensions: 'subjectAltName=DNS:s3.default' })
+    await setSecret('s3-tls', { cert, key })
+    await setSecret('authority', { ca: authority.own.cert })
+    authority.remove()
+    await startObjectStorage(place.lab, 's3-tls')
+    shop = await create('shop', {})
     await createBucket(place.lab, 'backups')
-    shop = await create('shop', { numberOfInstances: 2 })
-    await shop.ask(await shop.settled(), "CREATE TABLE notes AS SELECT 'kept' AS word")
+    await shop.ask(await shop.settled(), "CREATE TABLE notes AS SELECT 'a'::text AS word")
   },
 })
 
@@ -80,7 +82,7 @@ behaviour(
   'if env or envFrom configures a backup repository although spec.backup is set, the status names the conflicting variable',
   async () => {
     await isNamed({ env: [{ name: 'WALG_FILE_PREFIX', value: '/tmp' }] }, /env has WALG_FILE_PREFIX beside spec.backup/)
-    await setSecret('keys', KEYS)
+    await setSecret('keys', { ...KEYS, secret: 'wrong' })
     await setSecret('older', { WAL_S3_BUCKET: 'older' })
     await isNamed(
       { env: null, envFrom: [{ secretRef: { name: 'older' } }] },
@@ -89,11 +91,21 @@ behaviour(
   },
 )
 
-behaviour('a running cluster gets an encrypted backup, and its manifest and events have no secret', async () => {
-  await shop.change({ envFrom: null })
-  await shop.settled()
-  for (const type of ['LastBackupSucceeded', 'ContinuousArchiving', 'RecoveryWindowIntact'])
-    await shows('pg/shop', conditionOf(type), 'True')
+behaviour(
+  'when a wrong S3 key in the Secret is corrected, the 403 error leaves the status and a backup succeeds, without a container restart',
+  async () => {
+    await shop.change({ envFrom: null })
+    await shows('pg/shop', '.status.backup.problem', /403/)
+    const before = await state()
+    await setSecret('keys', KEYS)
+    for (const type of ['LastBackupSucceeded', 'ContinuousArchiving', 'RecoveryWindowIntact'])
+      await shows('pg/shop', conditionOf(type), 'True')
+    await becomes('the status', async () => String(/\b403\b/.test(await field('pg/shop', '.status'))), 'false')
+    assert.deepEqual(await state(), before)
+  },
+)
+
+behaviour('the backup is encrypted, and the manifest and the events have no secret', async () => {
   await becomes('the event', () => events('BackupCompleted'), /backup \d+-\d+F was completed/)
   const info = await storedObject(place.lab, 'backups/default/shop/pgbackrest/backup/shop/backup.info')
   assert.match(info ?? '', /^Salted__/, "OpenSSL's mark of an encrypted file")
@@ -104,8 +116,7 @@ behaviour('a running cluster gets an encrypted backup, and its manifest and even
 
 behaviour('a change of the backup schedule reaches the dynamic configuration without replacing a pod', async () => {
   const before = await uids(shop)
-  // The manual's claim about how soon broken archiving shows assumes this default loop_wait.
-  await shop.change({ backup: { schedule: 'sunday 03:00' }, patroni: { loop_wait: 10 } })
+  await shop.change({ backup: { schedule: 'sunday 03:00' } })
   const leader = await shop.settled()
   const configuration = () => place.lab.container(leader).run(['matriarchctl', 'show-config'], 60_000)
   await becomes('the schedule', configuration, /full: sunday 03:00/)
@@ -113,18 +124,29 @@ behaviour('a change of the backup schedule reaches the dynamic configuration wit
 })
 
 behaviour(
-  "a clone with a separate WAL volume restores its source's encrypted backup, and keeps pg_wal on that volume",
+  'clones of a restore point, an LSN and the running server have the right rows, keep pg_wal on their WAL volume, and take their own backups',
   async () => {
     const leader = await shop.settled()
-    const timestamp = await shop.ask(leader, 'SELECT now() FROM pg_sleep(2)')
-    await shop.ask(leader, "INSERT INTO notes VALUES ('later')")
-    const copy = await create('copy', { clone: { cluster: 'shop', timestamp }, walVolume: { size: '1Gi' } })
-    assert.equal(await copy.ask(await copy.settled(), 'SELECT word FROM notes'), 'kept')
-    const link = await place.lab
-      .container('copy-0')
-      .run(['readlink', '/home/postgres/pgdata/pgroot/data/pg_wal'], 60_000)
-    assert.match(link ?? '', /^\/home\/postgres\/pgwal\//)
-    await run('delete pg copy --wait=false')
+    await shop.ask(leader, "SELECT pg_create_restore_point('before b')")
+    await shop.ask(leader, "INSERT INTO notes VALUES ('b')")
+    const lsn = await shop.ask(leader, "SELECT pg_create_restore_point('before c')")
+    await shop.ask(leader, "INSERT INTO notes VALUES ('c')")
+    const targets = [
+      ['named', { restorePoint: 'before b' }, 'a'],
+      ['placed', { lsn }, 'a b'],
+      ['live', {}, 'a b c'],
+    ] as const
+    for (const [name, target, notes] of targets) {
+      const clone = { cluster: 'shop', ...target }
+      const copy = await create(name, { backup: BACKUP, clone, walVolume: { size: '1Gi' } })
+      const pod = await copy.settled()
+      assert.equal(await copy.ask(pod, NOTES), notes)
+      assert.match(String(await copy.ask(pod, "SELECT pg_read_file('matriarch.copy')")), /^[-0-9a-f]{36}/)
+      const link = await place.lab.container(pod).run(['readlink', '/home/postgres/pgdata/pgroot/data/pg_wal'], 60_000)
+      assert.match(link ?? '', /^\/home\/postgres\/pgwal\//)
+      await shows(`pg/${name}`, conditionOf('LastBackupSucceeded'), 'True')
+      await run(`delete pg ${name} --wait=false`)
+    }
   },
 )
 

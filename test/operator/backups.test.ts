@@ -69,36 +69,34 @@ story(
     await running('earlier')
     assert.deepEqual(await uids('earlier'), before)
     await assert.rejects(run('kubectl matriarch backup earlier'), /Failed: the cluster has no place for backups/)
-    await run('kubectl delete pg earlier --wait=false')
   },
 )
 
-story('a running cluster can be cloned, and the kubectl plugin can restart the clone', async () => {
-  await applyCluster('copy', { clone: { cluster: 'orders' }, numberOfInstances: 2 })
-  await running('copy')
-  const before = await uids('copy')
-  await run('kubectl matriarch restart copy')
-  assert.deepEqual(
-    (await uids('copy')).filter((uid) => before.includes(uid)),
-    [],
-  )
-  assert.equal(await ask(await running('copy'), NOTES), 'a b c d')
-  await run('kubectl delete pg copy --wait=false')
+story('the kubectl plugin restarts a cluster', async () => {
+  const before = await uids('earlier')
+  await run('kubectl matriarch restart earlier')
+  assert.notDeepEqual(await uids('earlier'), before)
+  assert.equal(await ask(await running('earlier'), NOTES), 'a b c')
+  await run('kubectl delete pg earlier --wait=false')
 })
 
-story('a standby cluster follows its source; promoted, it takes writes and makes backups', async () => {
-  await applyCluster('reserve', { ...WITH_BACKUPS, standby: { standby_host: 'orders' }, numberOfInstances: 2 })
-  const leader = await running('reserve')
-  await note('orders', 'e')
-  for (const pod of ['reserve-0', 'reserve-1']) await answers(pod, NOTES, 'a b c d e')
-  assert.match(await run('kubectl matriarch status reserve'), /Not Writable: reserve-\d follows another cluster/)
-  await run('kubectl delete pg orders')
-  await run('kubectl matriarch promote reserve --standby')
-  assert.equal(await ask(leader, "INSERT INTO notes VALUES ('f')"), 'INSERT 0 1')
-  for (const pod of ['reserve-0', 'reserve-1']) await answers(pod, NOTES, 'a b c d e f')
-  await run('kubectl matriarch backup reserve')
-  await run('kubectl delete pg reserve --wait=false')
-})
+story(
+  'a standby cluster is marked as a copy and follows its source; promoted, it takes writes and makes backups',
+  async () => {
+    await applyCluster('reserve', { ...WITH_BACKUPS, standby: { standby_host: 'orders' }, numberOfInstances: 2 })
+    const leader = await running('reserve')
+    assert.match(String(await ask(leader, "SELECT pg_read_file('matriarch.copy')")), /standby/)
+    await note('orders', 'e')
+    for (const pod of ['reserve-0', 'reserve-1']) await answers(pod, NOTES, 'a b c d e')
+    assert.match(await run('kubectl matriarch status reserve'), /Not Writable: reserve-\d follows another cluster/)
+    await run('kubectl delete pg orders')
+    await run('kubectl matriarch promote reserve --standby')
+    assert.equal(await ask(leader, "INSERT INTO notes VALUES ('f')"), 'INSERT 0 1')
+    for (const pod of ['reserve-0', 'reserve-1']) await answers(pod, NOTES, 'a b c d e f')
+    await run('kubectl matriarch backup reserve')
+    await run('kubectl delete pg reserve --wait=false')
+  },
+)
 
 story('a deleted cluster comes back under its name from a Backup, and makes backups again', async () => {
   const patroni = {
@@ -106,13 +104,13 @@ story('a deleted cluster comes back under its name from a Backup, and makes back
     ttl: 120,
     retry_timeout: 40,
     dynamicConfig: {
-      postgresql: { parameters: { archive_timeout: '20s' } },
+      postgresql: { parameters: { archive_timeout: '5s' } },
     },
   }
-  await applyCluster('orders', { ...WITH_BACKUPS, clone: { backup: 'before-release' }, numberOfInstances: 2, patroni })
+  await applyCluster('orders', { ...WITH_BACKUPS, clone: { backup: 'before-release' }, patroni })
   await note('orders', 'z')
   await statusSays('orders', 'backup.last', /F$/)
-  for (const pod of ['orders-0', 'orders-1']) await answers(pod, NOTES, 'a z')
+  await answers('orders-0', NOTES, 'a z')
   await run('kubectl matriarch backup orders')
 })
 

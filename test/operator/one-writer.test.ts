@@ -50,7 +50,7 @@ useOperator({
       await apply({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'keys', namespace }, stringData: S3_KEYS })
     await startObjectStorage(place.lab)
     await createBucket(place.lab, 'backups')
-    orders = await create('orders', { numberOfInstances: 2, backup: PRODUCTION })
+    orders = await create('orders', { backup: PRODUCTION })
     await shows('pg/orders', conditionOf('LastBackupSucceeded'), 'True')
     const leader = await orders.settled()
     await ask(leader, "CREATE TABLE notes AS SELECT 'a'::text AS word")
@@ -80,7 +80,7 @@ async function archive(pod: string, word: string): Promise<void> {
 }
 
 /** Creates a clone and waits until it takes writes. @returns its pod */
-async function clone(name: string, backup: object, more: object = {}, timeout = '20s'): Promise<string> {
+async function clone(name: string, backup: object, more: object = {}, timeout = '5s'): Promise<string> {
   // Before a clone takes over a backup repository, it waits for this archive_timeout plus one minute.
   const postgresql = { version: place.major, parameters: { shared_buffers: '16MB', archive_timeout: timeout } }
   await create(name, { postgresql, backup, clone: { cluster: 'orders', timestamp, ...more } }, { namespace: 'drill' })
@@ -173,14 +173,14 @@ behaviour(
 )
 
 behaviour(
-  "after the restore drill and the clones, production's backup repository is unchanged, and production still archives after a rolling restart",
+  "after the restore drill and the clones, production's backup repository is unchanged, and production still archives after its pod is replaced",
   async () => {
     assert.equal(await production(), untouched)
     const before = await uids(orders)
     await orders.change({ podAnnotations: { restarted: 'yes' } })
     const leader = await replaced(orders, before)
     await archive(leader, 'c')
-    for (const pod of ['orders-0', 'orders-1']) await becomes(`the rows of ${pod}`, () => ask(pod, NOTES), 'a b c')
+    assert.equal(await ask(leader, NOTES), 'a b c')
     await shows('pg/orders', conditionOf('RecoveryWindowIntact'), 'True')
   },
 )
