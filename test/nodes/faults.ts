@@ -107,7 +107,7 @@ export async function targetIn(scene: Scene, turn = false): Promise<Target> {
   return { primary, replicas: turn ? [other, one] : [one, other] }
 }
 
-export async function withoutPower(machine: Machine, work: () => Promise<unknown>): Promise<void> {
+async function withoutPower(machine: Machine, work: () => Promise<unknown>): Promise<void> {
   await machine.powerOff()
   await lasting(work, () => machine.boot())
 }
@@ -139,7 +139,7 @@ const drain = ({ name }: Machine): Promise<string> => kubectl(`drain ${name} --d
 const namesOf = (machines: readonly Machine[]): string => machines.map(({ name }) => name).join(' ')
 const uncordon = (...machines: readonly Machine[]): Promise<string> => kubectl(`uncordon ${namesOf(machines)}`)
 
-async function moveOperator(scene: Scene, machine: Machine): Promise<void> {
+export async function moveOperator(scene: Scene, machine: Machine): Promise<void> {
   const isThere = (): boolean => scene.view.operator?.spec.nodeName === machine.name
   if (isThere()) return
   const others = scene.lab.workers.filter((one) => one !== machine)

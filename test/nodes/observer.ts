@@ -22,12 +22,10 @@ export interface View {
 export class Observer {
   readonly claims: Claim[] = []
   readonly #plane: ControlPlane
-  readonly #namespace: string
   #view: View | Error = new Error('the API server has not answered yet')
 
-  constructor(plane: ControlPlane, namespace: string) {
+  constructor(plane: ControlPlane) {
     this.#plane = plane
-    this.#namespace = namespace
     void this.#run()
   }
 
@@ -50,10 +48,10 @@ export class Observer {
   async #poll(): Promise<View> {
     const at = performance.now()
     const [[cluster], pods, nodes, endpoints, operators, leases] = await Promise.all([
-      this.#plane.list<Postgresql>(`/apis/acid.zalan.do/v1/namespaces/${this.#namespace}/postgresqls`),
-      this.#plane.list<Pod>(`/api/v1/namespaces/${this.#namespace}/pods`),
+      this.#plane.list<Postgresql>('/apis/acid.zalan.do/v1/namespaces/default/postgresqls'),
+      this.#plane.list<Pod>('/api/v1/namespaces/default/pods'),
       this.#plane.list<Resource>('/api/v1/nodes'),
-      this.#plane.list<Endpoints>(`/api/v1/namespaces/${this.#namespace}/endpoints`),
+      this.#plane.list<Endpoints>('/api/v1/namespaces/default/endpoints'),
       this.#plane.list<Pod>(`/api/v1/namespaces/${OPERATOR}/pods`),
       this.#plane.list<Lease>(`/apis/coordination.k8s.io/v1/namespaces/${OPERATOR}/leases`),
     ])

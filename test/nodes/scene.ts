@@ -36,7 +36,6 @@ export interface Outcome {
 
 export class Scene {
   readonly lab: Lab
-  readonly namespace: string
   readonly #mode: Mode
   readonly #observer: Observer
   /**
@@ -46,11 +45,10 @@ export class Scene {
   #clients: Clients | null = null
 
   /** @param lab a lab in which the operator is installed */
-  constructor(lab: Lab, mode: Mode, namespace = 'default') {
+  constructor(lab: Lab, mode: Mode) {
     this.lab = lab
-    this.namespace = namespace
     this.#mode = mode
-    this.#observer = new Observer(lab.plane, namespace)
+    this.#observer = new Observer(lab.plane)
   }
 
   /** @param more fields of the manifest's `spec` @param checkout the checkout whose example manifest is used */
@@ -68,7 +66,7 @@ export class Scene {
       ...(this.#mode !== 'default' && { patroni }),
       ...more,
     }
-    await kubectl(`apply -n ${this.namespace} -f -`, JSON.stringify({ ...manifest, spec }))
+    await kubectl('apply -f -', JSON.stringify({ ...manifest, spec }))
     await this.settle()
     this.#clients = await this.connect(CLUSTER, { table: 'written', kept: 8, fresh: 2, deadlineMs })
     await this.writes()
@@ -147,8 +145,8 @@ export class Scene {
 
   async address(service: string, user: string, database: string): Promise<ServerAddress> {
     const { plane } = this.lab
-    const { spec } = await plane.get<Service>(`/api/v1/namespaces/${this.namespace}/services/${service}`)
-    const secret = `/api/v1/namespaces/${this.namespace}/secrets/${user}.${CLUSTER}.credentials.postgresql.acid.zalan.do`
+    const { spec } = await plane.get<Service>(`/api/v1/namespaces/default/services/${service}`)
+    const secret = `/api/v1/namespaces/default/secrets/${user}.${CLUSTER}.credentials.postgresql.acid.zalan.do`
     const { data } = await plane.get<{ data: { password: string } }>(secret)
     const password = Buffer.from(data.password, 'base64').toString()
     return { host: spec.clusterIP ?? '', port: 5432, user, password, database, requiresTls: true }
@@ -198,8 +196,10 @@ export class Scene {
     if (standbys.length === 0) return
     if (this.#mode !== 'asynchronous' && !standbys.some((one) => /^(sync|quorum)$/.test(String(one['sync_state']))))
       throw new Error('no standby is synchronous')
-    if (this.#mode === 'default' && !holds(this.view.cluster, 'FailoverReady')) throw new Error('not FailoverReady')
-    if (this.#mode === 'default' && standbys.length === 1) return
+    // With fewer nodes than members, two members share one, and its loss would stop writes.
+    const hasOwnNodes = new Set(this.members.map(({ spec }) => spec.nodeName)).size === this.members.length
+    if (this.#mode === 'default' && hasOwnNodes && !holds(this.view.cluster, 'FailoverReady'))
+      throw new Error('not FailoverReady')
     const { fast_failover: state } = JSON.parse(
       this.pod(primary.metadata.name)?.metadata.annotations?.['status'] ?? '{}',
     ) as MemberKey

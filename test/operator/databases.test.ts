@@ -1,6 +1,7 @@
 // Databases that collide, fail, are deleted or are interrupted, with the real API server and PostgreSQL.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { Client } from 'pg'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { DELETING, kubectl, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import {
@@ -111,12 +112,36 @@ behaviour('a Database waits for its cluster, is refused until the cluster allows
   await clusterIsUnharmed()
 })
 
+behaviour(
+  "the administrator of a team's namespace applies a Database, and connects with its Secret alone",
+  async () => {
+    await run('create rolebinding team -n shop --clusterrole=admin --user=team')
+    const spec = { cluster: CLUSTER, schemas: { sales: null } }
+    const object = { apiVersion: 'operator.matriarch/v1', kind: 'Database', metadata: { name: 'own' }, spec }
+    await kubectl(place.lab.api, ['apply', '-n', 'shop', '--as=team', '-f', '-'], JSON.stringify(object))
+    await says('shop/own', /^Ready/)
+    const ca = await entry('shop', 'own_reader_user', 'ca.crt')
+    for (const service of SERVICES) {
+      const uri = new URL(await entry('shop', 'own_reader_user', service === 'orders' ? 'uri' : 'pooler-uri'))
+      assert.equal(uri.host, `${service}.default.svc:5432`)
+      // This machine does not resolve the names of Services.
+      const [host] = await orders.addresses(service)
+      const login = { host, user: uri.username, password: uri.password, database: uri.pathname.slice(1) }
+      const client = new Client({ ...login, ssl: { ca, servername: uri.hostname } })
+      await client.connect()
+      const { rows } = await client.query("SELECT to_regnamespace('sales') AS name").finally(() => client.end())
+      assert.deepEqual(rows, [{ name: 'sales' }])
+    }
+  },
+)
+
 behaviour('a team enters no other database, whatever it sets for its role or its session', async () => {
   const reset = 'ALTER ROLE CURRENT_USER IN DATABASE orders'
   assert.equal(await asShop(`ALTER ROLE CURRENT_USER RESET ALL; ${reset} SET work_mem = 100; ${reset} RESET ALL`), '')
   for (const change of ['RESET session_preload_libraries', 'SET session_preload_libraries = plpgsql'])
     assert.match(await asShop(`${reset} ${change}`), /permission denied/)
   await shopIsConfined(['orders', 'postgres', 'template1'])
+  assert.match(await asUser('shop', 'shop_owner_user', 'own', 'SELECT'), /permission denied for database/)
   const withOption = "--dbname=options='-c session_preload_libraries='"
   for (const service of SERVICES) {
     const login = await loginOf('shop/shop_owner_user', 'orders', service)

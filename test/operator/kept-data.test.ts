@@ -1,6 +1,9 @@
 // Without any setting, no login drops another's extension, and no deletion in Kubernetes deletes data. That holds for a
 // new cluster, and for one that 5.6.0 made.
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { get } from 'node:https'
+import { text } from 'node:stream/consumers'
 import { pgextwlist } from '../../scripts/provision/containers.ts'
 import { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { DELETING, defineKinds } from '../harness/operator/operator-lab.ts'
@@ -21,6 +24,7 @@ import { NEW_IMAGE, upgradeOperator, useReleasedOperator } from './released.ts'
 
 const RELEASE_5_6 = '054196bb'
 const SPEC = { users: { app: [], report: [] }, databases: { app: 'app' } }
+const WITH_SECRET = { shared_buffers: '16MB', 'app.jwt_secret': 'made-up-value' }
 const CUSTOMERS = "CREATE EXTENSION citext; CREATE TABLE customers AS SELECT 'a@example.com'::citext AS email"
 
 const named = (name: string): ManagedCluster => new ManagedCluster(place.lab, name)
@@ -43,6 +47,14 @@ async function as(user: string, name: string, sql: string): Promise<string> {
   return inLeader(name, 'psql -XAtq "$1" -c "$2"', `host=127.0.0.1 dbname=app user=${user} password=${password}`, sql)
 }
 
+/** Reads the dynamic configuration from outside the cluster's pods, without credentials. */
+async function configurationOf(name: string): Promise<string> {
+  const host = await field(`pod/${await named(name).settled()}`, '.status.podIP')
+  const request = get({ host, port: 8008, path: '/config', rejectUnauthorized: false })
+  const [response] = (await once(request, 'response')) as [NodeJS.ReadableStream]
+  return text(response)
+}
+
 const eventsOf = (name: string, reason: string): Promise<string> =>
   field(`events --field-selector=reason=${reason},involvedObject.name=${name}`, '.items[*].message')
 const dataOf = (name: string): Promise<string> => field(`pvc,secrets -l=cluster-name=${name}`, '.items[*].metadata.uid')
@@ -51,19 +63,23 @@ useReleasedOperator(
   RELEASE_5_6,
   async () => {
     const parameters = { shared_buffers: '16MB', log_statement: 'ddl', 'extwlist.extensions': 'postgres_fdw' }
-    await create('old', SPEC)
+    await create('old', { ...SPEC, postgresql: { version: place.major, parameters: WITH_SECRET } })
     await create('chosen', { ...SPEC, postgresql: { version: place.major, parameters } })
   },
   (image) => ({ ...image, setUp: `${image.setUp}\ncp ${pgextwlist()} /usr/lib/postgresql/15/lib/` }),
 )
 
-behaviour('5.6.0 lets a reader drop a column, logs DDL for all to read, and says that /bin/true archives', async () => {
-  assert.equal(await as('app', 'old', CUSTOMERS), '')
-  assert.match(await as('report', 'old', 'BEGIN; DROP EXTENSION citext CASCADE; ROLLBACK'), /drop cascades to column/)
-  assert.equal(await as('app', 'old', 'SHOW log_statement'), 'ddl')
-  assert.notEqual(await inLeader('old', 'find "$PGROOT/pg_log" -type f -perm /004'), '')
-  assert.match(await inLeader('old', 'matriarchctl status'), /WAL archiving: works/)
-})
+behaviour(
+  '5.6.0 lets a reader drop a column, logs DDL for all to read, shows a secret, and says that /bin/true archives',
+  async () => {
+    assert.equal(await as('app', 'old', CUSTOMERS), '')
+    assert.match(await as('report', 'old', 'BEGIN; DROP EXTENSION citext CASCADE; ROLLBACK'), /drop cascades to column/)
+    assert.equal(await as('app', 'old', 'SHOW log_statement'), 'ddl')
+    assert.notEqual(await inLeader('old', 'find "$PGROOT/pg_log" -type f -perm /004'), '')
+    assert.match(await inLeader('old', 'matriarchctl status'), /WAL archiving: works/)
+    assert.match(await configurationOf('old'), /made-up-value/)
+  },
+)
 
 behaviour("the upgrade keeps a manifest's own list of extensions and its log_statement", async () => {
   await named('chosen').settled()
@@ -79,6 +95,10 @@ behaviour("the upgrade keeps a manifest's own list of extensions and its log_sta
   await run('delete pg/chosen --wait=false')
   await create('new', { ...SPEC, numberOfInstances: 2, dockerImage: NEW_IMAGE })
   assert.equal(await as('app', 'new', CUSTOMERS), '')
+})
+
+behaviour('a client without credentials no longer gets the value of a custom parameter', async () => {
+  assert.match(await configurationOf('old'), /"app.jwt_secret": ?"<hidden>"/)
 })
 
 for (const name of ['old', 'new']) {

@@ -1,15 +1,19 @@
-// Data that have other passwords than the Secrets. test/nodes/long/kept-volumes.test.ts has the restores that lead there.
+// Data that have other passwords than the Secrets.
 import assert from 'node:assert/strict'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
-import { becomes, behaviour, create, eventually, field, otherThan, run, uids, useOperator } from './installation.ts'
+import { startOperatorLab } from '../harness/operator/operator-lab.ts'
+import { becomes, behaviour, create, eventually, field, run, shows, uids, useOperator } from './installation.ts'
+
+// Without users and databases, only the passwords make the operator log in.
+const SPEC = { numberOfInstances: 2, secureConnections: false }
 
 let shop: ManagedCluster
 let leader: string
 
 useOperator({
+  start: () => startOperatorLab({ enable_secrets_deletion: 'true' }),
   prepare: async () => {
-    // Without users and databases, only the passwords make the operator log in.
-    shop = await create('shop', { numberOfInstances: 2, secureConnections: false })
+    shop = await create('shop', SPEC)
     leader = await shop.settled()
   },
 })
@@ -88,15 +92,43 @@ behaviour(
   },
 )
 
+/** Lets `restore` give the cluster new Secrets, and checks that it then has their passwords, its rows and a streaming replica. */
+async function survives(restore: () => Promise<void>): Promise<void> {
+  const old = await shop.credential('postgres', 'password')
+  await restore()
+  leader = await shop.settled()
+  await followsSecrets()
+  assert.equal(await shop.admits(leader, 'postgres', old), false)
+  await becomes('the number of streaming replicas', () => shop.ask(leader, STREAMING), '1')
+  assert.equal(await shop.ask(leader, 'UPDATE kept SET id = 1'), 'UPDATE 1')
+}
+
+behaviour('with enable_secrets_deletion, the kept data get the passwords of the new Secrets', async () => {
+  await shop.ask(leader, 'CREATE TABLE kept AS SELECT 1 AS id')
+  await survives(async () => {
+    await run('delete pg/shop')
+    assert.equal(await run('get secrets,pods -l=cluster-name=shop -o=name'), '')
+    await create('shop', SPEC)
+  })
+  assert.match(await run('events'), /PasswordsRestored .*postgres, standby/)
+})
+
 behaviour(
-  'in strict synchronous mode, both passwords are set while the only standby is away, and cannot come back',
+  'in strict synchronous mode, a namespace comes back with its claims and its DCS, and runs once its system users have new Secrets',
   async () => {
     await shop.change({ patroni: { synchronous_mode: true, synchronous_mode_strict: true } })
     await becomes('the standby', () => shop.ask(leader, 'SELECT sync_state FROM pg_stat_replication'), 'sync')
-    await setByHand('postgres', 'standby')
-    await run(`delete pod ${otherThan(leader)}`)
-    await followsSecrets()
-    assert.equal(await shop.settled(), leader)
-    await becomes('the number of streaming replicas', () => shop.ask(leader, STREAMING), '1')
+    await survives(async () => {
+      await run('scale -n postgres-operator deployment/postgres-operator --replicas=0')
+      await shows('pods -n postgres-operator', '.items[*].metadata.name', '')
+      await run('delete statefulsets,secrets --all --cascade=foreground')
+      assert.equal(await run('get secrets,pods -o=name'), '')
+      await run('scale -n postgres-operator deployment/postgres-operator --replicas=1')
+      await shows('pg/shop', '.status.reason', /is missing, and the cluster has data/)
+      for (const user of ['postgres', 'standby'])
+        await run(
+          `create secret generic ${shop.secretOf(user)} --from-literal=username=${user} --from-literal=password=new-${user}`,
+        )
+    })
   },
 )

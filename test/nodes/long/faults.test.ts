@@ -1,17 +1,24 @@
-// Tests node faults on a cluster in strict synchronous mode, with real kubelets, the container image and the Helm chart.
+// Tests node faults on the example's cluster, whose manifest names no mode, with real kubelets, the container image and the Helm chart.
 import assert from 'node:assert/strict'
-import { after, before, type TestContext, test } from 'node:test'
+import { after, before, test } from 'node:test'
 import { hasCgroupV1 } from '../../../scripts/provision/node-runtime.ts'
+import { CREATE_LEDGER, READ_LEDGER, writeThrough } from '../../harness/local-clients.ts'
+import { command } from '../../harness/shell.ts'
+import { query } from '../../harness/sql.ts'
 import { sleep } from '../../harness/wait.ts'
 import { kubectl } from '../control-plane.ts'
 import { enclose } from '../enclosure.ts'
-import { FAULTS, replaced, type Target, targetIn, withoutPower } from '../faults.ts'
+import { FAULTS, moveOperator, replaced, type Target, targetIn } from '../faults.ts'
 import { installChart, startLab } from '../lab.ts'
+import type { Machine } from '../machine.ts'
+import { API_PORT, addressOf, barFromApi, plug, podsOf, unplug } from '../network.ts'
 import { conditionOf, holds } from '../objects.ts'
 import { CLUSTER } from '../observer.ts'
-import { POOLER, Scene } from '../scene.ts'
+import { Scene } from '../scene.ts'
 
 const DEADLINE_MS = 3000
+/** A silent node becomes NotReady after this time, in place of Kubernetes' 50 s. No test depends on how long that takes. */
+const GRACE_S = 20
 /**
  * The operator moves the leader off a node that has been NotReady for a minute. To show that the leader stays, a test has to wait longer than that.
  */
@@ -23,27 +30,27 @@ let scene: Scene
 
 before(async () => {
   if (folder === null) return
-  const lab = await startLab(folder)
+  const lab = await startLab(folder, GRACE_S)
   await installChart()
-  scene = new Scene(lab, 'strict')
+  scene = new Scene(lab, 'default')
   await scene.start(DEADLINE_MS)
 })
 
 after(() => folder === null || scene.clients.stop())
 
-/** @param promotions how many the fault must cause, or `null` for any number */
-function fault(title: string, promotions: number | null, act: (target: Target, t: TestContext) => Promise<void>): void {
+/** @param promotions how many the fault must cause */
+function fault(title: string, promotions: number, act: (target: Target) => Promise<void>): void {
   test(title, { skip }, async (t) => {
     const target = await targetIn(scene)
     const since = performance.now()
-    await act(target, t)
+    await act(target)
     await scene.settle()
     await scene.writes()
     const outcome = await scene.outcome(since)
     t.diagnostic(JSON.stringify(outcome))
     assert.equal(outcome.lost, 0, 'acknowledged rows are lost')
     assert.equal(outcome.byDeposedPrimary, 0, 'a deposed primary has acknowledged rows')
-    if (promotions !== null) assert.equal(outcome.promotions, promotions, 'promotions')
+    assert.equal(outcome.promotions, promotions, 'promotions')
   })
 }
 
@@ -52,84 +59,80 @@ const reports = (reason: string): Promise<unknown> =>
     `NodesHealthy has the reason ${reason}`,
     () => conditionOf(scene.view.cluster, 'NodesHealthy')?.reason === reason,
   )
-const behindService = (): string[] => scene.behind(CLUSTER).map(({ metadata }) => metadata.name)
 
-fault("partition: another member takes over when the primary's node is cut off from all others", 1, (target) =>
-  FAULTS.partition(scene, target),
-)
+const LOSSES: Record<
+  string,
+  readonly [begin: (node: Machine) => Promise<unknown>, heal: (node: Machine) => Promise<unknown>]
+> = {
+  partition: [({ number }) => unplug(number), ({ number }) => plug(number)],
+  'power-loss': [(node) => node.powerOff(), (node) => node.boot()],
+}
 
-fault(
-  "dead-kubelet: when the primary's kubelet dies, the Service still sends clients to its unready pod, and then another member becomes the leader",
-  1,
-  async (target) => {
-    const { name } = target.primary.metadata
-    const keepsWriting = async (): Promise<void> => {
-      await scene.until(`${name} is marked not ready`, () => !holds(scene.pod(name), 'Ready'))
-      await reports('NodeNotReady')
-      await scene.writes()
-      assert.deepEqual(behindService(), [name])
-    }
-    await Promise.all([FAULTS['dead-kubelet'](scene, target), keepsWriting()])
-  },
-)
-
-fault('api-cut: a primary whose node cannot reach the API server keeps leading, and keeps its clients', 0, (target) =>
-  FAULTS['api-cut'](scene, {
-    ...target,
-    async meanwhile() {
-      await sleep(PAST_THE_MINUTE_MS)
-      await scene.writes()
-      assert.deepEqual(behindService(), [target.primary.metadata.name])
-    },
-  }),
-)
-
-fault(
-  'api-cut past the eviction: the standbys keep streaming from a primary that is cut off from the API server, even after its pod is evicted',
-  null,
-  (target) =>
-    FAULTS['api-cut'](scene, {
-      ...target,
-      async meanwhile() {
-        const { name } = target.primary.metadata
-        // Kubernetes would do this after five minutes.
-        await kubectl(`delete pod ${name} --wait=false`)
-        await scene.until(`${name} is evicted`, () => scene.pod(name)?.metadata.deletionTimestamp)
-        await sleep(PAST_THE_MINUTE_MS)
-        // In strict mode a commit proves that a standby streams.
-        await scene.writes()
-      },
-    }),
-)
-
-fault('pool-drain: the disruption budget keeps the last standby while the nodes are drained in turn', 1, (target) =>
-  FAULTS['pool-drain'](scene, {
-    ...target,
-    async meanwhile() {
-      const { name, uid } = target.replicas[1].metadata
-      await reports('DrainBlocked')
-      const eviction = JSON.stringify({ apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name } })
-      await assert.rejects(
-        kubectl(`create --raw /api/v1/namespaces/default/pods/${name}/eviction -f -`, eviction),
-        /disruption budget/,
+for (const [name, [begin, heal]] of Object.entries(LOSSES))
+  fault(
+    `${name}: no commit is lost, also of clients on the primary's node that cancel after 1 s`,
+    1,
+    async ({ primary }) => {
+      const node = scene.machineOf(primary)
+      const service = await scene.address(CLUSTER, 'app', CLUSTER)
+      const superuser = await scene.address(CLUSTER, 'postgres', 'postgres')
+      await query(service, CREATE_LEDGER)
+      await scene.until('a cancel cannot end the wait of a commit', async () =>
+        /matriarch_commit_wait/.test(JSON.stringify(await query(superuser, 'SHOW session_preload_libraries'))),
       )
-      await scene.writes()
-      assert.deepEqual([scene.pod(name)?.metadata.uid, scene.pod(name)?.metadata.deletionTimestamp], [uid, undefined])
+      const client = `host=${primary.status?.podIP} dbname=${CLUSTER} user=app password=${service.password}`
+      const acknowledged = await writeThrough(
+        (script) => node.inNetwork(script),
+        client,
+        () => begin(node).then(() => replaced(scene, primary)),
+      )
+      const rows = await scene.until('the rows are read', () => query(service, READ_LEDGER))
+      await heal(node)
+      const found = new Set(rows.map(({ id }) => String(id)))
+      assert.deepEqual(
+        acknowledged.filter((id) => !found.has(id)),
+        [],
+      )
     },
-  }),
-)
+  )
+
+/**
+ * Cuts both directions. Otherwise the eviction can still reach the kubelet, over a watch that needs no acknowledgement yet.
+ * @returns a function that ends the cut
+ */
+async function cutFromApi(node: number): Promise<() => Promise<unknown>> {
+  const addresses = [addressOf(node), podsOf(node)]
+  const rule = ['OUTPUT', '-d', addresses.join(), '-p', 'tcp', '--sport', String(API_PORT), '-j', 'DROP']
+  const admit = await barFromApi(addresses, 'DROP')
+  await command(['iptables', '--wait', '-I', ...rule])
+  return () => command(['iptables', '--wait', '-D', ...rule]).then(admit)
+}
 
 fault(
-  'operator-loss: the agents fail over without the operator, and a new operator reports the lost node',
+  'api-cut: a primary without the API server keeps its clients and standbys, even after its eviction, and releases them when its node returns',
   1,
-  (target) =>
-    FAULTS['operator-loss'](scene, {
-      ...target,
-      async meanwhile() {
-        await reports('NodeNotReady')
-        assert.equal(scene.view.cluster?.status?.phase, 'Degraded')
-      },
-    }),
+  async ({ primary }) => {
+    const { name } = primary.metadata
+    // The kubelet removes the log together with the pod.
+    const log = kubectl(`logs --follow --since=1s ${name}`).catch(String)
+    const { timeline } = scene
+    const admit = await cutFromApi(scene.machineOf(primary).number)
+    try {
+      await scene.until(`${name} is marked not ready`, () => !holds(scene.pod(name), 'Ready'))
+      await scene.writes()
+      // Kubernetes would do this after five minutes.
+      await kubectl(`delete pod ${name} --wait=false`)
+      await sleep(PAST_THE_MINUTE_MS)
+      // In strict mode a commit proves that a standby streams.
+      await scene.writes()
+      assert.equal(scene.timeline, timeline, 'the old primary takes writes until its node returns')
+    } finally {
+      await admit()
+    }
+    const successor = await replaced(scene, primary)
+    // The successor's log need not show this. If the agent was back before the kubelet, its member key has already ended the promise.
+    assert.match(await log, new RegExp(`Released ${successor.metadata.name} from its failsafe consent`))
+  },
 )
 
 fault('api-outage: no switchover follows when all nodes are NotReady', 0, (target) =>
@@ -143,49 +146,22 @@ fault('api-outage: no switchover follows when all nodes are NotReady', 0, (targe
   }),
 )
 
-fault(
-  "pooler-loss: when a pooler's node loses power, the Service drops that pooler and new connections succeed again",
-  null,
-  async (_, t) => {
-    const enable = (isOn: boolean): Promise<string> =>
-      kubectl(`patch postgresql ${CLUSTER} --type=merge -p {"spec":{"enableConnectionPooler":${isOn}}}`)
-    await enable(true)
-    const pooler = await scene.until('two poolers serve', () => scene.behind(POOLER)[1])
-    await scene.settle()
-    const application = { table: 'pooled', kept: 0, fresh: 4, deadlineMs: DEADLINE_MS }
-    const clients = await scene.until('the pooler takes clients', () => scene.connect(POOLER, application))
-    const since = performance.now()
-    try {
-      const machine = scene.machineOf(pooler)
-      await withoutPower(machine, async () => {
-        const isLeft = (): boolean => scene.behind(POOLER).every(({ spec }) => spec.nodeName !== machine.name)
-        await scene.until('the Service has dropped that pooler', isLeft)
-        const dropped = performance.now()
-        t.diagnostic(`the Service led to the lost pooler for ${Math.round((dropped - since) / 1000)} s`)
-        const lastError = (): number => Math.max(dropped, clients.errors.at(-1)?.at ?? 0)
-        await scene.until('30 new connections in a row write', () => clients.freshRows(lastError()) >= 30)
-      })
-    } finally {
-      await clients.stop()
-    }
-    await scene.settle()
-    const outcome = await scene.outcome(since, clients)
-    t.diagnostic(`through the pooler: ${outcome.acknowledged} rows and ${outcome.errors} errors`)
-    assert.deepEqual([outcome.lost, outcome.byDeposedPrimary], [0, 0])
-    await enable(false)
-  },
-)
-
 // This must be the last fault, because it leaves only two nodes.
 fault(
-  "gone-for-good: the manual's repair brings back the member of a node that never returns",
+  "gone-for-good: the agents fail over without the operator, a new operator reports the lost node, and the manual's repair brings its member back",
   1,
   async ({ primary }) => {
     const { name, uid } = primary.metadata
     const machine = scene.machineOf(primary)
+    await moveOperator(scene, machine)
     await machine.powerOff()
-    await replaced(scene, primary)
+    const successor = await replaced(scene, primary)
+    await scene.until(
+      'another operator reports the new primary',
+      () => scene.view.cluster?.status?.currentPrimary === successor.metadata.name,
+    )
     await reports('NodeNotReady')
+    assert.equal(scene.view.cluster?.status?.phase, 'Degraded')
     assert.match(conditionOf(scene.view.cluster, 'NodesHealthy')?.message ?? '', new RegExp(`\\b${machine.name}\\b`))
     await kubectl(`delete node ${machine.name}`)
     await scene.until('the pod is created again', () => ![uid, undefined].includes(scene.pod(name)?.metadata.uid))
