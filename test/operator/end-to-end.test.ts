@@ -4,9 +4,10 @@ import { execFile } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { kubernetesProgram } from '../harness/kubernetes.ts'
-import { startImageLab } from '../harness/operator/operator-lab.ts'
+import { ManagedCluster } from '../harness/operator/managed-cluster.ts'
+import { LEAN_KUBECTL, startImageLab } from '../harness/operator/operator-lab.ts'
 import { until } from '../harness/wait.ts'
-import { behaviour, place, run, useOperator } from './installation.ts'
+import { behaviour, eventually, place, run, useOperator } from './installation.ts'
 
 useOperator({ start: startImageLab })
 
@@ -21,7 +22,7 @@ interface Outcome {
 /** Runs the script. KUBECONFIG always names the test's API server, to prove that the script ignores this variable. */
 async function endToEnd(...args: readonly string[]): Promise<Outcome> {
   const PATH = `${dirname(kubernetesProgram('kubectl') ?? '')}:${process.env['PATH']}`
-  const env = { PATH, HOME: place.lab.folder, KUBECONFIG: await place.lab.api.kubeconfig() }
+  const env = { ...LEAN_KUBECTL, PATH, HOME: place.lab.folder, KUBECONFIG: await place.lab.api.kubeconfig() }
   const all = ['--image', 'lab', '--postgres', place.major, '--timeout', '300', '--skip', 'memory', ...args]
   return new Promise((resolve) => {
     execFile(SCRIPT, all, { env, timeout: LIMIT_MS }, (error, out, complaints) =>
@@ -87,22 +88,18 @@ behaviour('all steps of the script pass, except for the skipped memory step, and
 behaviour(
   'if one acknowledged row is lost, the script fails that step, exits with 1 and keeps its namespace',
   async () => {
-    const { status, output } = await withRestart('loses', async (node) => {
-      const primary = await run('get -n loses pg/orders -o=jsonpath={.status.currentPrimary}')
+    const outcome = inLab('--namespace', 'loses', '--skip', 'node')
+    await eventually('a row is deleted', async () => {
       const id = /^acknowledged (\w+)$/m.exec(await run('logs -n loses writer'))?.[1]
-      const psql = [
-        'psql',
-        '-h',
-        '/run/postgresql',
-        '-U',
-        'postgres',
-        '-XAtc',
-        `DELETE FROM written WHERE id = '${id}'`,
-      ]
-      assert.equal(await place.lab.container(primary).run(psql, 60_000), 'DELETE 1\n')
-      await killContainersOn(node)
+      const primary = await run('get -n loses pg/orders -o=jsonpath={.status.currentPrimary}')
+      return (
+        (await new ManagedCluster(place.lab, 'orders').ask(primary, `DELETE FROM written WHERE id = '${id}'`)) ===
+        'DELETE 1'
+      )
     })
-    assert.match(output, /node: FAILED: orders lacks 1 of \d+ acknowledged rows/)
+    const { status, output } = await outcome
+    // The script may have read the rows for the first time just before the deletion.
+    assert.match(output, /(create|failover): FAILED: orders lacks 1 of \d+ acknowledged rows/)
     assert.equal(status, 1)
     assert.equal(await run('get namespace loses -o=name'), 'namespace/loses\n')
   },

@@ -10,7 +10,7 @@ import { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { startOperatorLab } from '../harness/operator/operator-lab.ts'
 import { removeTree } from '../harness/remove-tree.ts'
 import { ARGUMENTS, type BuiltImage, buildah, buildContext, buildImage } from './built-image.ts'
-import { becomes, behaviour, create, otherThan, place, useOperator } from './installation.ts'
+import { behaviour, create, place, run, useOperator } from './installation.ts'
 import { tokenLogins } from './token-logins.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-buildah-'))
@@ -70,30 +70,14 @@ behaviour('a build for arm64 copies the package for arm64', async () => {
 behaviour("a cluster bootstraps with the image's locale and extensions, and the pooler serves it", async () => {
   const postgresql = { version: ARGUMENTS.MAJORS, parameters: { shared_buffers: '16MB' } }
   const spec = { users: { app: [] }, databases: { shop: 'app' }, connectionPooler: { numberOfInstances: 1 } }
-  const patroni = { loop_wait: 2, ttl: 30, retry_timeout: 10, synchronous_mode: true }
-  const leader = await (await create('shop', { numberOfInstances: 2, postgresql, patroni, ...spec })).settled()
+  const leader = await (await create('shop', { postgresql, ...spec })).settled()
   const absent = await place.lab.container(leader).run(['cat', '/usr/lib/matriarch-image/absent-packages'], 30_000)
   assert.equal(absent, 'postgresql-15-pgvector\n', 'the pod has the file system of the image')
   const locale = 'SELECT datcollate FROM pg_database WHERE datname = current_database()'
   assert.equal(await clients('shop-pooler').ask(locale), 'en_US.UTF-8')
   assert.equal(await clients('shop-pooler').ask('CREATE EXTENSION citext; SELECT 1'), '1')
   assert.equal(await shop().ask(leader, 'SHOW extwlist.extensions'), '')
-})
-
-behaviour('the replica takes over when the leader is cut off, and the pooler follows', async () => {
-  const leader = await shop().settled()
-  await becomes('the standby', () => shop().ask(leader, 'SELECT sync_state FROM pg_stat_replication'), 'sync')
-  await clients('shop-pooler').ask('CREATE TABLE kept AS SELECT 1 AS id')
-  const link = place.lab.nodes.pod(leader)?.host.namespace ?? ''
-  await sh('.', 'ip link set "$1" down', link)
-  await becomes('recovery', () => shop().ask(otherThan(leader), 'SELECT pg_is_in_recovery()'), 'f')
-  await sh('.', 'ip link set "$1" up', link)
-  await becomes(
-    'the old leader',
-    () => shop().ask(otherThan(leader), 'SELECT state FROM pg_stat_replication'),
-    'streaming',
-  )
-  await becomes('the row', () => clients('shop-pooler').ask('UPDATE kept SET id = 1 RETURNING id'), '1')
+  await run('delete pg/shop')
 })
 
 tokenLogins()

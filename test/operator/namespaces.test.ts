@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
-import { sleep, until } from '../harness/wait.ts'
 import { textAt } from '../support/json-paths.ts'
 import { answers, applyCluster, run, running, statusSays, story, useKubernetes, WITH_BACKUPS } from './site.ts'
 
 useKubernetes()
 
-story('an administrator of two namespaces installs an operator that has no right beyond them', async () => {
-  await run('kubectl apply -f charts/matriarch-operator/crds/definitions.yaml && kubectl create namespace ops')
-  for (const namespace of ['ops', 'default'])
+story('an administrator of three namespaces installs an operator that has no right beyond them', async () => {
+  await run('kubectl apply -f charts/matriarch-operator/crds/definitions.yaml')
+  await run('kubectl create namespace ops && kubectl create namespace shop')
+  for (const namespace of ['ops', 'default', 'shop'])
     await run(`kubectl create rolebinding owner -n ${namespace} --clusterrole=cluster-admin --user=owner`)
   const settings = ['network_policy', 'postgres_team_crd', 'persistent_volume_claim_deletion', 'secrets_deletion']
   const values = `image=lab,watchNodes=false,${settings.map((name) => `settings.enable_${name}=true`).join()}`
   await run(
-    `helm install ours charts/matriarch-operator -n ops --kube-as-user=owner --skip-crds --set ${values} --set 'watchedNamespaces={default}' --wait`,
+    `helm install ours charts/matriarch-operator -n ops --kube-as-user=owner --skip-crds --set ${values} --set 'watchedNamespaces={default,shop}' --wait`,
   )
   const may = (what: string): Promise<string> =>
     run(`kubectl auth can-i --as=system:serviceaccount:ops:ours ${what} || true`)
@@ -21,7 +21,7 @@ story('an administrator of two namespaces installs an operator that has no right
 })
 
 story(
-  'an operator with rights in only two namespaces gives a cluster its pooler, team roles, a backup and a rolling update',
+  'an operator with rights in only those namespaces gives a cluster its pooler, team roles, a backup and a rolling update',
   async () => {
     const team = { metadata: { name: 'more' }, spec: { additionalMembers: { shop: ['tia'] } } }
     await run('kubectl apply -f -', JSON.stringify({ apiVersion: 'acid.zalan.do/v1', kind: 'PostgresTeam', ...team }))
@@ -58,23 +58,17 @@ story('deleting a cluster removes all the objects that the operator made for it'
 })
 
 story(
-  'with enable_finalizers off, deleting the postgresql object leaves its pods and other objects, and an event gives the command that removes them',
+  "a namespace with clusters can be deleted, although the operator's RBAC permissions are deleted with it",
   async () => {
-    await run(
-      'helm upgrade ours charts/matriarch-operator -n ops --reuse-values --set settings.enable_finalizers=false --wait',
+    await applyCluster('orders', {}, { namespace: 'shop' })
+    await applyCluster('guarded', { numberOfInstances: 0, deletionProtection: true }, { namespace: 'shop' })
+    await applyCluster('other', { numberOfInstances: 0 })
+    await run('kubectl wait -n shop --for=condition=Ready pg/orders --timeout=280s')
+    await run("kubectl wait --for='jsonpath={.metadata.finalizers}' pg --all -A --timeout=280s")
+    await run('kubectl delete namespace shop --timeout=200s')
+    assert.match(
+      await run("kubectl get pg -A -o 'jsonpath={.items[*].metadata.finalizers}'"),
+      /^\["postgres-operator[.\w]+"\]$/,
     )
-    await applyCluster('left', {})
-    await running('left')
-    await run('kubectl delete pg left')
-    const message = await until('the event is there', 120_000, async () => {
-      await sleep(500)
-      return (
-        (await run("kubectl get events --field-selector reason=Leftovers -o 'jsonpath={.items[*].message}'")) || false
-      )
-    })
-    const remaining = (): Promise<string> => run('kubectl get sts,pods,pvc,svc,secrets,cm -l cluster-name=left -o name')
-    assert.match(await remaining(), /pod\/left-0.*pgdata-left-0/s)
-    await run(message.slice(message.indexOf('kubectl delete')))
-    assert.equal(await remaining(), '')
   },
 )

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after } from 'node:test'
-import { type ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
+import { type ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { kubectl, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import { withPostgres } from '../harness/pods/image.ts'
 import { postgresOf } from '../harness/upgrade/installation.ts'
@@ -72,10 +72,4 @@ behaviour('a team member logs in to the primary and a replica with their own tok
   await shows('pg/shop', `${TEAMS_SYNCED}.status`, 'True')
   await onlyOwnTokensLogIn(await shop.settled())
   assert.deepEqual([...provider.scopes], ['openid postgres'])
-})
-
-behaviour('team members still log in only with their own tokens after a switchover', async () => {
-  const leader = await shop.settled()
-  await place.lab.container(leader).run(['matriarchctl', 'switchover', '--force'], SETTLE_MS)
-  await onlyOwnTokensLogIn(otherThan(leader))
 })

@@ -80,10 +80,11 @@ behaviour(
 )
 
 behaviour(
-  "a pod gets the Linux capabilities from the operator's settings, and its CPU and memory are adjusted to the configured minimums and maximums",
+  "a pod gets the Linux capabilities and the toleration from the operator's settings, and its CPU and memory are adjusted to the configured minimums and maximums",
   async () => {
     await configure({
       additional_pod_capabilities: 'SYS_NICE,CHOWN',
+      toleration: 'key:databases,operator:Exists',
       min_cpu_limit: '500m',
       min_memory_limit: '400Mi',
       max_memory_request: '300Mi',
@@ -100,6 +101,7 @@ behaviour(
       requests: { cpu: '10m', memory: '300Mi' },
       limits: { cpu: '500m', memory: '400Mi' },
     })
+    assert.equal(await field('pod/bounded-0', '.spec.tolerations[?(@.key=="databases")].operator'), 'Exists')
     await run('delete pg/bounded')
   },
 )

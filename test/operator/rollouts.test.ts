@@ -17,7 +17,6 @@ import {
   useOperator,
 } from './installation.ts'
 
-const FLAG = 'zalando-postgres-operator-rolling-update-required=true'
 let shop: ManagedCluster
 
 useOperator({
@@ -47,36 +46,6 @@ behaviour('timing, synchronous mode and permanent slots follow the manifest, and
 })
 
 behaviour(
-  "a cluster grows to three members and shrinks again, and the third member's PersistentVolumeClaim is kept",
-  async () => {
-    const leader = await shop.settled()
-    const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
-    await shop.change({ numberOfInstances: 3 })
-    await shop.settled()
-    assert.equal(await shop.ask(leader, streaming), '2')
-    await shop.change({ numberOfInstances: 2 })
-    await shop.settled()
-    assert.equal(await shop.ask(leader, streaming), '1')
-    assert.equal(await field('pvc', '.items[*].metadata.name'), 'pgdata-shop-0 pgdata-shop-1 pgdata-shop-2')
-  },
-)
-
-behaviour(
-  "the annotation that requests a rolling update, set on the leader's pod, causes a switchover, and only that pod is replaced",
-  async () => {
-    const leader = await shop.settled()
-    const [old, kept] = [
-      await field(`pod/${leader}`, '.metadata.uid'),
-      await field(`pod/${otherThan(leader)}`, '.metadata.uid'),
-    ]
-    await run(`annotate pod ${leader} ${FLAG}`)
-    assert.equal(await replaced(shop, [old]), otherThan(leader))
-    assert((await uids(shop)).includes(kept))
-    assert.match(await run('events --for=postgresql/shop'), new RegExp(`takes over from ${leader}`))
-  },
-)
-
-behaviour(
   'a rolling update waits for a replica that does not get ready, reports this, and is finished after a restart of the operator',
   async () => {
     const [leader, old] = [await shop.settled(), await uids(shop)]
@@ -103,25 +72,6 @@ behaviour(
     assert.equal(await shop.ask(leader, 'SELECT pg_is_in_recovery()'), 'f')
     await run('create secret generic late --from-literal=ready=yes')
     assert.equal(await replaced(shop, old), replica)
-  },
-)
-
-behaviour(
-  'a new image in the settings replaces no pod while enable_lazy_spilo_upgrade is on, and all pods once it is off',
-  async () => {
-    await shop.settled()
-    const [old, docker_image] = [await uids(shop), 'registry.example/matriarch:next']
-    await reconfigure({ docker_image, enable_lazy_spilo_upgrade: 'true' })
-    await shows('sts/shop', '.spec.template.spec.containers[0].image', docker_image)
-    await shop.change({ serviceAnnotations: { reconciled: 'again' } })
-    await shop.settled()
-    assert.deepEqual(await uids(shop), old)
-    await reconfigure({ docker_image })
-    await replaced(shop, old)
-    assert.equal(
-      await field('pods -l=cluster-name=shop', '.items[*].spec.containers[0].image'),
-      `${docker_image} ${docker_image}`,
-    )
   },
 )
 

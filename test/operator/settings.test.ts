@@ -168,6 +168,17 @@ scenario(
   },
 )
 
+scenario('the status quotes why PostgreSQL does not start', async () => {
+  const postgresql = { version: place.major, parameters: { shared_preload_libraries: 'bg_mon,nosuch' } }
+  const spec = { numberOfInstances: 1, postgresql, volume: { size: '1Gi' }, patroni: { loop_wait: 2 } }
+  const manifest = { apiVersion: 'acid.zalan.do/v1', kind: 'postgresql', metadata: { name: 'broken' }, spec }
+  await place.lab.apply(JSON.stringify(manifest))
+  await eventually('the status has the error', async () =>
+    /could not access file "nosuch"/.test((await new ManagedCluster(place.lab, 'broken').read()).status?.reason ?? ''),
+  )
+  await run('delete postgresql/broken')
+})
+
 scenario(
   'deleting the cluster also deletes its CronJob, its NetworkPolicy and its Secrets, including the Secret in another namespace',
   async () => {

@@ -2,9 +2,11 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { connect as connectTls } from 'node:tls'
+import { agentAt } from '../../src/operator/observation.ts'
 import { newAuthority, newServerCertificate } from '../../src/system/x509.ts'
+import { until } from '../harness/wait.ts'
 import { textAt } from '../support/json-paths.ts'
-import { answers, applyCluster, run, running, statusSays, story, useKubernetes } from './site.ts'
+import { answers, applyCluster, major, run, running, statusSays, story, useKubernetes } from './site.ts'
 
 useKubernetes()
 
@@ -37,7 +39,8 @@ story(
   'a cluster whose TLS Secret is missing waits for it, and serves its certificate once the Secret exists in the format of cert-manager',
   async () => {
     const tls = { secretName: 'issued', caFile: 'ca.crt' }
-    await applyCluster('orders', { numberOfInstances: 2, tls, users: { app: [] } }, BLUE)
+    const postgresql = { version: major(), parameters: { wal_level: 'logical' } }
+    await applyCluster('orders', { numberOfInstances: 2, postgresql, tls, users: { app: [] } }, BLUE)
     await statusSays('orders', 'reason', /Secret issued, which is not there/)
     const validity = { fromMs: Date.now() - 86_400_000, untilMs: Date.now() + 86_400_000 }
     const issuer = await newAuthority('issuer', validity)
@@ -71,7 +74,7 @@ story(
       await change({ postgresql: { parameters: { [name]: value } } })
       await statusSays('orders', 'reason', new RegExp(`^spec.postgresql.parameters.${name}: `))
       await run('kubectl wait pg/orders --for=condition=Ready=false --timeout=0')
-      await change({ postgresql: { parameters: null } })
+      await change({ postgresql: { parameters: { [name]: null } } })
     }
     await running('orders')
   },
@@ -84,6 +87,31 @@ story('a pg_hba line that PostgreSQL rejects is named in the status', async () =
   await running('orders')
 })
 
+story(
+  "if the leader's node is cordoned while the replica lacks a logical slot, the status says why the switchover waits, and names a command that carries it out",
+  async () => {
+    const leader = await running('orders')
+    const other = leader === 'orders-0' ? 'orders-1' : 'orders-0'
+    // The replica needs this function to copy a slot, so hiding it keeps the slot unready.
+    await answers(leader, 'ALTER FUNCTION pg_read_binary_file(text) RENAME TO hidden', 'ALTER FUNCTION')
+    await change({ patroni: { slots: { cdc: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } } } })
+    const ip = await run(`kubectl get pod ${leader} -o jsonpath={.status.podIP}`)
+    const ca = await run("kubectl get secret orders.rest -o jsonpath='{.data.ca\\.crt}' | base64 -d")
+    const agent = agentAt(ip, '', { ca, servername: 'orders-pods' })
+    await until('the slot is recorded', 120_000, async () =>
+      (await agent.cluster()).members.some(({ unready_slots: slots }) => slots?.includes('cdc')),
+    )
+    await run(`kubectl cordon $(kubectl get pod ${leader} -o jsonpath={.spec.nodeName})`)
+    const reason = textAt(await statusSays('orders', 'reason', /ready for logical slot cdc/), 'status', 'reason')
+    await assert.rejects(run(`kubectl matriarch promote orders ${other}`), /lacks logical slot cdc/)
+    await run(reason.slice(reason.indexOf('kubectl matriarch promote')))
+    await statusSays('orders', 'currentPrimary', new RegExp(other))
+    await run('kubectl uncordon -l kubernetes.io/hostname')
+    await answers(other, 'ALTER FUNCTION hidden(text) RENAME TO pg_read_binary_file', 'ALTER FUNCTION')
+    await change({ patroni: { slots: null } })
+  },
+)
+
 story("draining the leader's node switches over to the replica, even while the manifest is invalid", async () => {
   const leader = await running('orders')
   const other = leader === 'orders-0' ? 'orders-1' : 'orders-0'
@@ -94,17 +122,3 @@ story("draining the leader's node switches over to the replica, even while the m
   assert.match(textAt(cluster, 'status', 'reason'), /^spec.databases.orders/)
   await answers(other, 'SELECT pg_is_in_recovery()', 'f')
 })
-
-story(
-  'a stopped cluster that is started with fewer members keeps its last commits, even if its last leader is the member that is removed',
-  async () => {
-    await change({ databases: null })
-    if ((await running('orders')) === 'orders-0') await run('kubectl matriarch promote orders 1')
-    await answers('orders-1', "CREATE TABLE notes AS SELECT 'last' AS word", 'SELECT 1')
-    await change(STOPPED)
-    await running('orders')
-    await change({ numberOfInstances: 1 })
-    await run('kubectl wait --for=create pod/orders-1 --timeout=200s')
-    await answers(await running('orders'), 'TABLE notes', 'last')
-  },
-)

@@ -174,17 +174,25 @@ behaviour(
   },
 )
 
+behaviour('adding a WAL volume that is too small for the existing WAL is refused, and no pod is replaced', async () => {
+  const leader = await shop.settled()
+  await shop.ask(leader, "SELECT pg_create_physical_replication_slot('held', true)")
+  for (let segment = 0; segment < 6; segment += 1)
+    await shop.ask(leader, 'INSERT INTO notes VALUES (0); SELECT pg_switch_wal()')
+  const before = await uids(shop)
+  await shop.change({ walVolume: { size: '100Mi', storageClass: SIZED_CLASS } })
+  await shows('pg/shop', '.status.reason', /^spec.walVolume.size is 100Mi: expected at least \d+Mi/)
+  assert.deepEqual(await uids(shop), before)
+  assert.equal(await field('sts/shop', '.spec.volumeClaimTemplates[*].metadata.name'), 'pgdata')
+})
+
 behaviour(
-  "adding a WAL volume to a running cluster moves each member's WAL there without a loss, even if a container is killed during the move",
+  "with a maxSize that volume is created large enough, and each member's WAL moves there without a loss, even if a container is killed during the move",
   async () => {
-    const leader = await shop.settled()
     // The test needs shop-0 as the leader: the StatefulSet controller recreates no pod with a higher ordinal than a pod that lacks the WAL volume.
-    assert.equal(leader, 'shop-0')
-    await shop.ask(leader, "SELECT pg_create_physical_replication_slot('held', true)")
-    for (let segment = 0; segment < 6; segment += 1)
-      await shop.ask(leader, 'INSERT INTO notes VALUES (0); SELECT pg_switch_wal()')
+    assert.equal(await field('pg/shop', '.status.currentPrimary'), 'shop-0')
     const [old, data] = [await uids(shop), join(await folderOf('pgdata-shop-1'), 'pgroot/data')]
-    await shop.change({ walVolume: { size: '1Gi' } })
+    await shop.change({ walVolume: { maxSize: '1Gi' } })
     for (const end = performance.now() + 300_000; !readdirSync(data).includes('pg_wal.next'); await sleep(1))
       assert.ok(performance.now() < end, 'the move was not seen')
     place.lab.container('shop-1').signal('SIGKILL')
@@ -194,6 +202,11 @@ behaviour(
       assert.equal(await shop.ask(pod, ROWS), '1006')
       assert.deepEqual(readdirSync(await folderOf(`pgwal-${pod}`)), [basename(await walOf(pod))])
     }
+    assert.match(await events('VolumeGrows'), /begin with \d+Mi/)
+    const ofSet = 'involvedObject.kind=StatefulSet,involvedObject.name=shop,type=Warning'
+    assert.equal(await field(`events --field-selector=${ofSet}`, '.items[*].message'), '')
+    await shows('sts/shop', '.spec.selector.matchExpressions', '')
+    await shows('pods', '.items[*].metadata.ownerReferences[*].kind', 'StatefulSet StatefulSet')
   },
 )
 
@@ -201,7 +214,7 @@ behaviour(
   'a primary whose WAL volume has lost its files fails over, keeps its data directory, and returns as a replica after reinit',
   async () => {
     const lost = await shop.settled()
-    await shop.change({ patroni: { ttl: 30, retry_timeout: 10 } })
+    await shop.change({ patroni: { ttl: 20, retry_timeout: 8 } })
     await shop.settled()
     const [wal, data] = [await folderOf(`pgwal-${lost}`), await folderOf(`pgdata-${lost}`)]
     const name = basename(await walOf(lost))

@@ -1,8 +1,8 @@
-// Tests an image that cannot be pulled on a cluster of one member, with the real scheduler.
+// Tests changes that a new pod cannot run with, on a cluster of one member, with the real scheduler.
 import assert from 'node:assert/strict'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { UNPULLABLE } from '../harness/pods/pod.ts'
-import { becomes, behaviour, create, field, run, shows, uids, useOperator } from './installation.ts'
+import { becomes, behaviour, create, field, replaced, run, shows, uids, useOperator } from './installation.ts'
 
 const TRIALS = 'operator.matriarch/trial-of'
 let solo: ManagedCluster
@@ -28,6 +28,20 @@ behaviour('a drain evicts the trial pod, and the image still does not reach the 
   await solo.settled()
   await shows(`pods -l=${TRIALS}`, '.items[*].metadata.name', '')
   assert.deepEqual(await uids(solo), old)
+})
+
+behaviour('nodeAffinity replaces no pod until a node matches it, and then moves the member there', async () => {
+  const [old, node] = [await uids(solo), await field('pod/solo-0', '.spec.nodeName')]
+  const free = node === 'node1' ? 'node2' : 'node1'
+  await solo.ask('solo-0', 'CREATE TABLE kept AS SELECT 1 AS id')
+  const nodeSelectorTerms = [{ matchExpressions: [{ key: 'disk', operator: 'In', values: ['fast'] }] }]
+  await solo.change({ nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } } })
+  await shows('pg/solo', '.status.reason', /0\/3 nodes are available: .*node affinity/)
+  assert.deepEqual(await uids(solo), old)
+  await run(`label node ${free} disk=fast`)
+  assert.equal(await solo.ask(await replaced(solo, old), 'TABLE kept'), '1')
+  assert.equal(await field('pod/solo-0', '.spec.nodeName'), free)
+  await shows(`pods -l=${TRIALS}`, '.items[*].metadata.name', '')
 })
 
 behaviour('if a full quota leaves no room for a trial pod, the first Warning about the change says so', async () => {
