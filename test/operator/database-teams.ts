@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { Client } from 'pg'
 import { ManagedCluster } from '../harness/operator/managed-cluster.ts'
-import { becomes, eventually, field, place } from './installation.ts'
+import { becomes, eventually, place } from './installation.ts'
 
 export const SERVICES = ['orders', 'orders-pooler'] as const
 export const CONFINED = /confined to its Database/
@@ -12,8 +12,9 @@ export const CONFINED = /confined to its Database/
 const cluster = (): ManagedCluster => new ManagedCluster(place.lab, 'orders')
 
 export async function entry(namespace: string, user: string, key: string): Promise<string> {
-  const path = `.data.${key.replace('.', '\\.')}`
-  return Buffer.from(await field(`-n ${namespace} secret/${cluster().secretOf(user)}`, path), 'base64').toString()
+  const path = `/api/v1/namespaces/${namespace}/secrets/${cluster().secretOf(user)}`
+  const { data } = (await place.lab.api.call('GET', path)) as { data: Record<string, string> }
+  return Buffer.from(data[key] ?? '', 'base64').toString()
 }
 
 export interface Login {

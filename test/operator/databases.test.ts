@@ -54,7 +54,8 @@ const objectAt = (path: string): string => `-n ${path.replace('/', ' pgdatabase/
 /** Waits until the status of the present generation, as "PHASE: REASON", matches. */
 function says(path: string, wanted: RegExp): Promise<unknown> {
   const read = async (): Promise<string> => {
-    const { metadata, status } = JSON.parse(await run(`get ${objectAt(path)} -o=json`)) as {
+    const url = `/apis/operator.matriarch/v1/namespaces/${path.replace('/', '/databases/')}`
+    const { metadata, status } = (await place.lab.api.call('GET', url)) as {
       metadata: { generation: number }
       status: { observedGeneration: number; phase: string; reason: string }
     }
@@ -129,7 +130,8 @@ behaviour(
       const login = { host, user: uri.username, password: uri.password, database: uri.pathname.slice(1) }
       const client = new Client({ ...login, ssl: { ca, servername: uri.hostname } })
       await client.connect()
-      const { rows } = await client.query("SELECT to_regnamespace('sales') AS name").finally(() => client.end())
+      const { rows } = await client.query("SELECT to_regnamespace('sales') AS name")
+    await client.end()
       assert.deepEqual(rows, [{ name: 'sales' }])
     }
   },

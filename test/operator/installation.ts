@@ -74,7 +74,7 @@ export const conditionOf = (type: string): string => `.status.conditions[?(@.typ
 export function eventually(what: string, holds: () => Promise<boolean>): Promise<unknown> {
   let tries = 0
   // Most tries start a program, so they are further apart than `until` would make them.
-  return until(what, SETTLE_MS, () => sleep(Math.min(500, 100 * tries++)).then(holds))
+  return until(what, SETTLE_MS, () => sleep(Math.min(1000, 100 * tries++)).then(holds))
 }
 
 /** Waits until `read` gives this text. */
