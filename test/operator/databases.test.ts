@@ -131,7 +131,7 @@ behaviour(
       const client = new Client({ ...login, ssl: { ca, servername: uri.hostname } })
       await client.connect()
       const { rows } = await client.query("SELECT to_regnamespace('sales') AS name")
-    await client.end()
+      await client.end()
       assert.deepEqual(rows, [{ name: 'sales' }])
     }
   },

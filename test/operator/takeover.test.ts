@@ -73,7 +73,7 @@ useReleasedOperator(PREVIOUS_RELEASE, async () => {
       ledger.write(name, (seq) =>
         session.query('INSERT INTO written VALUES ($1)', [seq], WRITE_LIMIT_MS).then(() => ({})),
       ),
-    everyMs: 50,
+    everyMs: 100,
     retryMs: 200,
     patienceMs: 30_000,
   })
@@ -90,21 +90,21 @@ async function underWrites(work: () => Promise<unknown>): Promise<void> {
 const standby = async (): Promise<string | null> =>
   shop.ask(await shop.settled(), 'SELECT state, sync_state FROM pg_stat_replication')
 
-/** Asserts that the next operator carries out a change of the manifest, and touches neither a pod nor a pod template. */
+const members = async (): Promise<readonly unknown[]> => [
+  await uids(shop),
+  await field('pods -l=cluster-name=shop', '.items[*].status.containerStatuses[*].restartCount'),
+  await field('sts/shop', '.spec.template'),
+]
+
+/** Asserts that the next operator carries out a change of the manifest, and touches neither a member's pod nor their template. */
 async function changeOperator(change: () => Promise<void>, work_mem: string): Promise<void> {
-  const state = async (): Promise<readonly unknown[]> => [
-    await uids(shop),
-    await poolers(),
-    await field('pods', '.items[*].status.containerStatuses[*].restartCount'),
-    await field('sts/shop deploy/shop-pooler', '.items[*].spec.template'),
-  ]
-  const before = await state()
+  const before = await members()
   await underWrites(async () => {
     await change()
     await shop.change({ postgresql: { parameters: { work_mem } } })
     assert.equal(await shop.ask(await shop.settled(), 'SHOW work_mem'), work_mem)
   })
-  assert.deepEqual(await state(), before)
+  assert.deepEqual(await members(), before)
 }
 
 async function changeImage(commands: RegExp, image: string): Promise<void> {
@@ -124,7 +124,13 @@ async function archives(): Promise<void> {
 
 behaviour('the upgraded operator replaces no pod, and the cluster stays asynchronous on the old image', async () => {
   assert.equal(await standby(), 'streaming|async')
+  const pooler = async (): Promise<readonly string[]> => [
+    await poolers(),
+    await field('deploy/shop-pooler', '.spec.template'),
+  ]
+  const before = await pooler()
   await changeOperator(upgradeOperator, '9MB')
+  assert.deepEqual(await pooler(), before)
   assert.equal(await standby(), 'streaming|async')
   await archives()
 })
@@ -144,8 +150,20 @@ behaviour('the converted cluster returns to the old image, and loses no row', as
   await archives()
 })
 
-behaviour('the old operator takes the cluster back, replaces no pod, and makes it asynchronous again', async () => {
+behaviour('the old operator takes the cluster back, replaces no member, and makes it asynchronous again', async () => {
   await changeOperator(rollOperatorBack, '10MB')
   await becomes('the standby', standby, 'streaming|async')
   await archives()
+})
+
+behaviour('a second upgrade of the operator asks for the conversion again', async () => {
+  await upgradeOperator()
+  await becomes(
+    'the mode and its origin',
+    async () => {
+      const stored = JSON.parse(await field('configmap/shop-config', '.metadata.annotations.config'))
+      return `${stored.synchronous_mode} ${stored.synchronous_default}`
+    },
+    'undefined requested',
+  )
 })

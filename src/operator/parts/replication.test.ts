@@ -41,6 +41,16 @@ test('the false that an earlier operator wrote becomes a request for the default
     assert.deepEqual(changed(since, OFF, {}), since)
 })
 
+test('the false that an earlier operator wrote after a rollback becomes a request again, unless a DBA has chosen it', () => {
+  for (const synchronous_default of ['new', 'requested', 'converted'])
+    assert.deepEqual(changed({ ...OFF, synchronous_default }, OFF, {}), { synchronous_default: 'requested' })
+  const chosen = patchedConfig(DEFAULT, { synchronous_mode: false })
+  assert.deepEqual(changed(chosen, OFF, {}), chosen)
+  // Patroni's patronictl writes to the DCS itself, and leaves the origin behind.
+  const edited = { ...DEFAULT, synchronous_mode: false }
+  assert.deepEqual(changed(edited, {}, {}), edited)
+})
+
 test("a DBA's mode stays while the manifest names none", () => {
   for (const synchronous_mode of [false, true, null]) {
     const edited = patchedConfig(DEFAULT, { synchronous_mode })

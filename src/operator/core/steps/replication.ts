@@ -50,7 +50,9 @@ export function patchWithMode(
 ): JsonObject | null {
   // With this key, the mode is the default or a DBA's.
   const isReleased = ORIGIN in configuration
-  const own = isReleased ? managed.filter((path) => path !== JSON.stringify([MODE])) : managed
+  // After a rollback, an earlier operator has written its `false` again, and has left that key behind.
+  const isWrittenAgain = configuration[MODE] === false && configuration[ORIGIN] !== 'chosen'
+  const own = isReleased && !isWrittenAgain ? managed.filter((path) => path !== JSON.stringify([MODE])) : managed
   const patch = configurationPatch(configuration, wanted, own) ?? {}
   if (isReleased && namesMode(wanted))
     return { [ORIGIN]: null, ...(hasDefaultMode(configuration) && { [COUNT]: wanted[COUNT] ?? null }), ...patch }
