@@ -45,6 +45,9 @@ const CONTROLLERS =
   'clusterrole-aggregation,deployment,disruption,endpoint,endpointslice,endpointslicemirroring,garbagecollector,job,namespace,nodelifecycle,podgc,' +
   'pvc-protection,replicaset,resourcequota,root-ca-cert-publisher,serviceaccount,serviceaccount-token,statefulset,taint-eviction-controller'
 
+/** Go's garbage collector runs less often with this, which trades memory for CPU time. */
+const LEAN = { user: null, env: { GOGC: '400' } } as const
+
 /** A real API server on an etcd of its own, optionally with the controller manager. */
 export class Kubernetes {
   readonly port: number
@@ -95,7 +98,7 @@ export class Kubernetes {
       'token-auth-file': tokens,
     }
     const argv = [binary, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)]
-    const program = await startProgram(argv, { logFile: join(folder, 'kubernetes.log'), cwd: folder, user: null })
+    const program = await startProgram(argv, { logFile: join(folder, 'kubernetes.log'), cwd: folder, ...LEAN })
     this.#program = program
     await until('the API server is ready', 90_000, async () => {
       if (program.exit() !== null) throw new Error('the API server ended at once')
@@ -124,7 +127,7 @@ export class Kubernetes {
       controllers: CONTROLLERS,
     }
     const argv = [binary, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)]
-    this.#controllers = await startProgram(argv, { logFile: join(folder, 'controllers.log'), cwd: folder, user: null })
+    this.#controllers = await startProgram(argv, { logFile: join(folder, 'controllers.log'), cwd: folder, ...LEAN })
     const account = `${NAMESPACE}/serviceaccounts/default`
     await until('the controllers work', 60_000, async () => (await this.ask('GET', account))?.status === 200)
   }
