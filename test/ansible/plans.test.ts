@@ -213,6 +213,16 @@ describe('the versions that apt offers', { skip }, () => {
   })
 })
 
+test('a damaged package stops the run', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'matriarch-package-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'matriarch.deb'), '!<arch>\n')
+  const { status, stdout } = spawnSync('sh', [`${ROLE}/files/check-package.sh`, folder, 'cut.deb'], {
+    encoding: 'utf8',
+  })
+  assert.match(`${status} ${stdout}`, /^1 Nothing was changed: cut.deb is no package of Matriarch that runs/)
+})
+
 test('the playbook requires the same versions of pgBackRest as the agent', () => {
   const table = /^OLDEST_PGBACKREST = (.*)/m.exec(readFileSync(`${ROLE}/files/check-versions.py`, 'utf8'))?.[1] ?? ''
   const required = [...table.matchAll(/(\d+): "([\d.]+)"/g)].map(([, major, version]) => [Number(major), version])

@@ -170,20 +170,27 @@ lab.step('status names a PgBouncer that stays down', async () => {
   await patiently('status no longer names it', async () => !(await isNamed()))
 })
 
-lab.step('they go on after a power cut of the primary, during which readers log in', async () => {
-  const leader = await settled(lab.host('db1'), lab.servers.length)
-  await underRequests('power cut', async () => {
-    // Unlike `cutPower`, this lets the host start again once the file is gone.
-    await lab.host(leader).tryTo(`touch /srv/${leader}.off; ip link set eth0 down; reboot -ff`)
-    for (let login = 0; login < IN_A_ROW; login += 1) assert.equal(await sql(READERS, 'SELECT 1'), '1')
-  })
-  await app().do(`rm /srv/${leader}.off`)
-  await patiently('it is back', async () => (await lab.host(leader).tryTo('ip link set eth0 up')).status === 0)
-  assert.notEqual(await settled(lab.host(leader), lab.servers.length), leader)
-})
-
 lab.step('an edit and one command add a database, a role and a reporting replica, and no request fails', async () => {
   assert.deepEqual(await underRequests('growth', () => grow(lab)), { [DEFAULT]: 0, [POOLED]: 0 })
+  await assertNoPasswordShown(lab)
 })
 
-lab.step('no log has a password', () => assertNoPasswordShown(lab))
+lab.step(
+  'they go on after a power cut of the primary and the reporting replica, during which readers log in',
+  async () => {
+    const leader = await settled(lab.host('db1'), 3)
+    await underRequests('power cut', async () => {
+      await lab.host('db4').cutPower()
+      // Unlike `cutPower`, this lets the host start again once the file is gone.
+      await lab.host(leader).tryTo(`touch /srv/${leader}.off; ip link set eth0 down; reboot -ff`)
+      for (let login = 0; login < IN_A_ROW; login += 1) assert.equal(await sql(READERS, 'SELECT 1'), '1')
+    })
+    await app().do(`rm /srv/${leader}.off`)
+    await patiently('it is back', async () => (await lab.host(leader).tryTo('ip link set eth0 up')).status === 0)
+    assert.notEqual(await settled(lab.host(leader), 3), leader)
+    const logs = await Promise.all(
+      ['db1', 'db2', 'db3'].map((name) => lab.host(name).do('journalctl -u matriarch -o cat')),
+    )
+    assert.match(logs.join(), /Fast failover: revoked the leader key/)
+  },
+)

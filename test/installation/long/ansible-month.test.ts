@@ -1,6 +1,8 @@
-// A month of maintenance on the quick start's cluster, with Debian 12's Ansible. Its backups are in S3. No statement may fail.
+// A month of maintenance, with Debian 12's Ansible. The cluster has its packages from signed repositories, and its backups in S3. No statement may
+// fail.
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { after } from 'node:test'
@@ -8,7 +10,8 @@ import { parse } from 'yaml'
 import { until } from '../../harness/wait.ts'
 import { Authority } from '../../support/certificates.ts'
 import { BUCKET, S3_KEYS, S3Server } from '../../support/s3.ts'
-import { ANSIBLE } from './control-node.ts'
+import { ANSIBLE, serveRepository } from './control-node.ts'
+import { ANALYST, ask, assertNoPasswordShown } from './inventory-steps.ts'
 import { minorUpdate, PgdgRepository } from './pgdg-repository.ts'
 import { CLUSTER, PlaybookLab, UPDATE } from './playbook-lab.ts'
 import { HEAL_MS, patiently, settled } from './quick-hosts.ts'
@@ -16,6 +19,7 @@ import { HEAL_MS, patiently, settled } from './quick-hosts.ts'
 const lab = new PlaybookLab(ANSIBLE.oldest)
 const { vars } = lab.inventory.all
 const PASSPHRASE = 'a "long" $passphrase'
+const ODD = `Ann "O'Neil"; --`
 const BOOT = 'cat /proc/sys/kernel/random/boot_id'
 const REBOOT = `${UPDATE} -e matriarch_update=reboot`
 const SYSTEM = `${UPDATE} -e matriarch_update=system`
@@ -36,6 +40,14 @@ async function rolling(task: string, act: () => Promise<unknown>): Promise<void>
   const before = await timeline()
   await lab.underWrites(task, act)
   assert.equal(await timeline(), before + 1)
+}
+
+/** Gives db4 a certificate of the cluster's CA that lacks the name localhost. */
+function supplyCertificate(): void {
+  const request =
+    'req -x509 -newkey rsa:2048 -nodes -subj /CN=db4 -CA ca.crt -CAkey ca.key -out db4.crt -keyout db4.key'
+  const extensions = ['-addext', 'subjectAltName=IP:192.0.2.14', '-addext', 'basicConstraints=CA:FALSE']
+  execFileSync('openssl', [...request.split(' '), ...extensions], { cwd: join(lab.home, 'orders'), stdio: 'pipe' })
 }
 
 async function standbys(): Promise<readonly string[]> {
@@ -78,17 +90,42 @@ lab.step("a repository that is not signed with PGDG's key is refused", async () 
   await lab.refused(`${CLUSTER} -e matriarch_pgdg_key=`, /apt cannot use the PGDG repository.*NO_PUBKEY/s)
 })
 
-lab.step('a new cluster gets that repository, and an encrypted backup in S3', async () => {
-  Object.assign(vars, await serveS3())
-  assert.match(await lab.succeed(CLUSTER), /^A tested, encrypted backup is in s3:\/\/backups\/orders\.$/m)
-  const db1 = lab.host('db1')
-  assert.match(await db1.do('matriarchctl backups'), /\| full .*\| good, /)
-  const info = 'runuser -u postgres -- pgbackrest --config=/var/lib/matriarch/pgbackrest-orders.conf info'
-  assert.match(await db1.do(info), /cipher: aes-256-cbc/)
-  await db1.do('grep -qxFf - /var/lib/matriarch/pgbackrest-orders.conf', `repo1-cipher-pass=${PASSPHRASE}`)
-  await lab.startApplication()
-  await pgdg.publish([...minorUpdate(), pgdg.emptyPackage('pgbouncer', '1.99-1')])
+lab.step('a mistyped extension is refused before a host changes', async () => {
+  writeFileSync(join(lab.home, 'analyst.password'), ANALYST)
+  await serveRepository(lab.home, lab.host('app1'))
+  Object.assign(vars, await serveS3(), {
+    matriarch_repository: 'http://192.0.2.21:8000',
+    matriarch_repository_key: 'matriarch.asc',
+    matriarch_roles: {
+      wiki: {},
+      [ODD]: { flags: ['nologin'] },
+      analyst: { member_of: [ODD], password_file: 'analyst.password' },
+    },
+    matriarch_databases: { wiki: { owner: 'wiki', extensions: ['pg_trg'] } },
+    matriarch_parameters: { max_connections: 150 },
+  })
+  await lab.refused(CLUSTER, /Nothing was changed: PostgreSQL 15 has no extension pg_trg /)
 })
+
+lab.step(
+  'one run creates all that the inventory describes, with a limit below the default and an encrypted backup in S3',
+  async () => {
+    vars.matriarch_databases.wiki.extensions = ['pg_trgm']
+    assert.match(await lab.succeed(CLUSTER), /^A tested, encrypted backup is in s3:\/\/backups\/orders\.$/m)
+    const described = `SELECT similarity('a', 'a'), current_setting('max_connections'), pg_get_userbyid(roleid)
+    FROM pg_auth_members WHERE member = 'analyst'::regrole`
+    const login = 'host=192.0.2.11,192.0.2.12,192.0.2.13 target_session_attrs=read-write user=analyst dbname=wiki'
+    assert.equal(await ask(lab, login, ANALYST, described), `1|150|${ODD}`)
+    const db1 = lab.host('db1')
+    assert.match(await db1.do('apt-cache policy matriarch'), /192\.0\.2\.21:8000/)
+    assert.match(await db1.do('matriarchctl backups'), /\| full .*\| good, /)
+    const info = 'runuser -u postgres -- pgbackrest --config=/var/lib/matriarch/pgbackrest-orders.conf info'
+    assert.match(await db1.do(info), /cipher: aes-256-cbc/)
+    await db1.do('grep -qxFf - /var/lib/matriarch/pgbackrest-orders.conf', `repo1-cipher-pass=${PASSPHRASE}`)
+    await lab.startApplication()
+    await pgdg.publish([...minorUpdate(), pgdg.emptyPackage('pgbouncer', '1.99-1')])
+  },
+)
 
 lab.step('a paused cluster is refused', async () => {
   await lab.host('db1').do('matriarchctl pause --wait')
@@ -193,10 +230,12 @@ lab.step(
         new RegExp(`${dead} at ${address}, which the inventory lacks.*matriarch_remove=${address}`),
       )
     })
+    supplyCertificate()
     vars.matriarch_parameters = { max_connections: 250, log_checkpoints: false }
     await rolling('its replacement, and a parameter that needs a restart', async () => {
       const output = await lab.succeed(`${CLUSTER} -e matriarch_remove=${dead}`)
       assert.match(output, /^The servers have changed, so give Prometheus the new job/m)
+      assert.ok(output.includes('db4 lacks the name localhost'))
     })
     const settings = "SELECT current_setting('max_connections'), current_setting('log_checkpoints')"
     assert.deepEqual(await distinct(sql(settings)), ['250|off'])
@@ -219,7 +258,14 @@ lab.step(
   },
 )
 
+lab.step('the new server can lead, although its supplied certificate lacks the name localhost', async () => {
+  if ((await settled(lab.host('db4'), 3)) !== 'db4')
+    await rolling('a switchover', () => lab.host('db4').do('matriarchctl switchover --force --candidate db4'))
+  assert.equal(await settled(lab.host('db4'), 3), 'db4')
+})
+
 lab.step("no password is in Ansible's output, and no secret of the backups in a journal either", async () => {
+  await assertNoPasswordShown(lab)
   const logs = lab.log + Object.values(await lab.onServers('journalctl -o cat')).join('')
   assert.ok(!logs.includes('$passphrase') && !logs.includes(S3_KEYS.secret))
   const password = readFileSync(join(lab.home, 'orders/matriarch_pooler.password'), 'utf8')

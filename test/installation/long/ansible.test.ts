@@ -1,5 +1,5 @@
 // Runs the three commands of docs/quick-start.md in a fresh checkout, against hosts that have only SSH and Python. Ansible runs in the network
-// of the application's host.
+// of the application's host. The cluster then gets the second site of docs/ansible.md.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { parse } from 'yaml'
 import { freshClone, sh } from '../../harness/checkouts.ts'
-import { CompanyCa } from '../../support/company-ca.ts'
 import { stepOf } from '../documents.ts'
 import { type DebianHost, debian, Hosts, type Outcome } from '../hosts.ts'
 import { throwawayKey } from '../signed-repository.ts'
@@ -18,11 +17,11 @@ import { ofInit, onHosts, RAFT } from './defaults/running.ts'
 import { patiently, QUICK_START, settled } from './quick-hosts.ts'
 
 const { MATRIARCH_BARE_DEBIAN: archive = '' } = process.env
-const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13', db4: '192.0.2.14', app1: '192.0.2.21' }
+const WEST = { west1: '192.0.2.31', west2: '192.0.2.32', west3: '192.0.2.33' }
+const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13', app1: '192.0.2.21', ...WEST }
 const [INVENTORY = ''] = stepOf(QUICK_START, '## Three commands', 'yaml')
 const COMMANDS = stepOf(QUICK_START, '## Three commands').join('').trim().split('\n')
 const [PACKAGE = '', PLAYBOOK = '', DRILL = ''] = COMMANDS
-const DB4 = '    db4: {ansible_host: 192.0.2.14}\n'
 
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-ansible-'))
 /** The control node's working directory, which is the checkout. */
@@ -123,11 +122,6 @@ story('without a package, the playbook says how to build one, and the first comm
   await sh(home, `${PACKAGE.replace('x64', process.arch)} --fast`)
 })
 
-story('if the package is damaged, the playbook fails before it changes anything', async () => {
-  await sh(home, 'head -c 100000 dist/packages/*.deb > cut.deb')
-  await refused(withVariable('matriarch_package', 'cut.deb'), /cut.deb is no package of Matriarch that runs/)
-})
-
 story('if a host is unreachable, the playbook fails before it changes anything', () =>
   refused(INVENTORY.replace('192.0.2.13', '192.0.2.99'), /\[db3\]: UNREACHABLE/),
 )
@@ -175,15 +169,6 @@ story(
   },
 )
 
-story(
-  "if a supplied certificate is not valid for its host's IP address, the playbook fails before it changes anything",
-  async () => {
-    const company = new CompanyCa(home, 'ec')
-    const directory = company.directory({ ca: company.signer, db2: company.server('IP:192.0.2.99') })
-    await refused(withVariable('matriarch_ca', directory), /db2.crt is not valid for the IP address 192.0.2.12/)
-  },
-)
-
 const VIA = 'host=127.0.0.1 port=6430 user=shop dbname=shop'
 
 story(
@@ -227,8 +212,8 @@ const PSQL = 'read -r PGPASSWORD; export PGPASSWORD; psql -h 127.0.0.1 -p 6432 -
 const password = (): string => readFileSync(join(home, 'orders/shop.password'), 'utf8').trim()
 const ask = async (sql: string): Promise<string> => (await host('app1').do(PSQL, `${password()}\n${sql}`)).trim()
 
-async function switchOverUnderWrites(members: number, options = ''): Promise<void> {
-  await settled(host('db1'), members)
+async function switchOverUnderWrites(): Promise<void> {
+  await settled(host('db1'), 3)
   const former = await ask('TRUNCATE orders; SELECT inet_server_addr()')
   const inserts =
     'for ((i = 1; ; i++)); do [ ! -e stop ] || break; echo "INSERT INTO orders VALUES ($i) RETURNING id;"; sleep 0.05; done'
@@ -239,7 +224,7 @@ async function switchOverUnderWrites(members: number, options = ''): Promise<voi
     await patiently('the client writes', async () => (await ask('SELECT count(*) FROM orders')) !== count)
   }
   await moreRows()
-  await host('db1').do(`matriarchctl switchover --force ${options}`)
+  await host('db1').do('matriarchctl switchover --force')
   await moreRows()
   await host('app1').do('touch stop')
   const { status, output } = await writer
@@ -247,10 +232,10 @@ async function switchOverUnderWrites(members: number, options = ''): Promise<voi
   assert.equal(await ask('SELECT id FROM orders ORDER BY id'), output.trim())
   assert.notEqual(await ask('SELECT inet_server_addr()'), former)
   assert.equal(await ask('SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()'), 't')
-  await settled(host('db1'), members)
+  await settled(host('db1'), 3)
 }
 
-story('during a switchover the writing application gets no error and loses no row', () => switchOverUnderWrites(3))
+story('during a switchover the writing application gets no error and loses no row', () => switchOverUnderWrites())
 
 story("status, why and a drill work on the application's host, which has no secret of a member", async () => {
   const app = host('app1')
@@ -273,7 +258,7 @@ story("status, why and a drill work on the application's host, which has no secr
   const logins = [...Object.values<{ password: string }>(postgresql.authentication), restapi.authentication, raft]
   const secrets = logins.map((login) => login.password).join('\n')
   assert.equal((await app.tryTo('grep -rlFf - /etc /root /run /tmp /var/lib /var/log', secrets)).output, '')
-  assert.equal(await app.do('ls /etc/matriarch'), 'ca.crt\nrouter.yml\n')
+  assert.equal(await app.do('ls /etc/matriarch'), 'ca.crt\npooler.password\nrouter.yml\n')
   await settled(host('db1'), 3)
 })
 
@@ -288,37 +273,61 @@ story('a second run of the playbook changes nothing on the hosts', async () => {
   assert.deepEqual(await snapshot(), before)
 })
 
-story(
-  'the playbook adds a new host whose supplied certificate lacks the name localhost, moves no backups to another directory, and a switchover to that host succeeds',
-  async () => {
-    const request =
-      'req -x509 -newkey rsa:2048 -nodes -subj /CN=db4 -CA ca.crt -CAkey ca.key -out db4.crt -keyout db4.key'
-    const extensions = ['-addext', 'subjectAltName=IP:192.0.2.14', '-addext', 'basicConstraints=CA:FALSE']
-    execFileSync('openssl', [...request.split(' '), ...extensions], { cwd: join(home, 'orders'), stdio: 'pipe' })
-    await host('db1').do('install -d -o postgres /srv/other')
-    const backups =
-      "matriarchctl show-config | sed -n '/^backup:/,/^[a-z]/p'; cat /var/lib/matriarch/pgbackrest-orders.conf"
-    const settings = await host('db1').do(backups)
-    assert.match(settings, /\/srv\/backups/)
-    writeFileSync(join(home, 'inventory.yml'), withVariable('matriarch_backups', '/srv/other') + DB4)
-    const output = await succeed(PLAYBOOK)
-    for (const text of ['db4 lacks the name localhost', 'its backups in another place than /srv/other'])
-      assert.ok(output.includes(text), output.slice(-9000))
-    assert.equal(await host('db1').do(`${backups}; ls -A /srv/other`), settings)
-    await switchOverUnderWrites(4, '--candidate db4')
-  },
-)
+const ROUTER = '/etc/matriarch/router.yml'
+const ROUTER_PID = 'systemctl show -p MainPID matriarch-router'
+
+story('an inventory and one run make a standby cluster that streams, unless it uses the name of a member', async () => {
+  const [app1, db1, west1] = [host('app1'), host('db1'), host('west1')]
+  const [inventory = '', command = ''] = ['yaml', 'sh'].map((kind) =>
+    stepOf('docs/ansible.md', '## A second site', kind).join(''),
+  )
+  assert.equal(command.trim().split('\n').length, 1)
+  await app1.do(`sed -i 's/^  orders:$/& # mine\\n    hold_limit: 50/' ${ROUTER}`)
+  const [edited, started] = [await app1.do(`cat ${ROUTER}`), await app1.do(ROUTER_PID)]
+  assert.match(edited, /# mine/)
+
+  const settings = await db1.do('matriarchctl show-config')
+  writeFileSync(join(home, 'west.yml'), inventory.replace('west2:', 'db2:'))
+  const { status, output } = await type(command)
+  assert.ok(status !== 0 && /the name db2 is in use/.test(output), output.slice(-9000))
+  assert.equal(await db1.do('matriarchctl show-config'), settings)
+  assert.equal(existsSync(join(home, 'orders-west')), false)
+  await west1.do('! command -v matriarch')
+
+  writeFileSync(join(home, 'west.yml'), inventory)
+  await succeed(command)
+  const members = await west1.do('matriarchctl list')
+  assert.match(members, /Standby Leader/)
+  assert.equal(members.match(/streaming/g)?.length, 3, 3)
+  assert.match(await west1.do(`cd /; runuser -u postgres -- psql -XAtc 'SELECT datname FROM pg_database'`), /^shop$/m)
+  assert.match(await west1.do('matriarchctl -c /etc/matriarch/other-site.yml list'), /db3/)
+
+  const routing = await app1.do(`cat ${ROUTER}`)
+  assert.equal(routing.replace(/^ +partner: .*\n/m, ''), edited)
+  assert.deepEqual(parse(routing).clusters.orders.partner, {
+    cluster: 'orders-west',
+    members: Object.values(WEST).map((address) => `https://${address}:8008`),
+  })
+  assert.equal(await app1.do(`stat -c '%U %a' ${ROUTER}`), 'postgres 600\n')
+  assert.notEqual(await app1.do(ROUTER_PID), started)
+})
 
 story("no secret is in Ansible's output with -vvv and --diff, a log of the hosts or a process list", async () => {
   const files = await Promise.all(
-    all().map((one) => one.tryTo('cat /etc/matriarch/*.{yml,key} /etc/pgbouncer/userlist.txt')),
+    all().map((one) =>
+      one.tryTo('cat /etc/matriarch/*.{yml,key} /etc/pgbouncer/userlist.txt /etc/pgbouncer/matriarch/*.users'),
+    ),
   )
   const texts = files.map(({ output }) => output).join('') + readFileSync(join(home, 'orders/ca.key'), 'utf8')
   const found =
     texts.match(/(?<=password: '?)\w{32}|(?<=PRIVATE KEY-----\n.{64}\n).{64}|(?<=SCRAM-SHA-256\$)[^"]+/g) ?? []
   const secrets = [...new Set(found), password()]
-  // The 13 secrets are six passwords of the cluster, five private keys, the application's password and its SCRAM secret.
-  assert.equal(secrets.length, 13)
+  // These are six passwords of the first cluster, that of the second's Raft group, seven private keys and the application's password.
+  assert.equal(secrets.filter((one) => !one.includes('$')).length, 15)
+  assert.ok(
+    secrets.some((one) => one.includes('$')),
+    "the application's SCRAM secret is among them",
+  )
   const logs = await Promise.all(all().map((one) => one.tryTo('journalctl -o cat; cat /var/log/postgresql/*')))
   const everything = [log, ...processes, ...logs.map(({ output }) => output)].join('\n')
   assert.match(log, /ESTABLISH SSH CONNECTION/)

@@ -17,6 +17,8 @@ function prepareControlNode(home: string, venv: string): void {
   const options = `-F /dev/null -i ${home}/id -o UserKnownHostsFile=${home}/known -o StrictHostKeyChecking=accept-new -o LogLevel=error`
   for (const name of ['ssh', 'sftp'])
     writeFileSync(join(home, 'bin', name), `#!/bin/sh\nexec /usr/bin/${name} ${options} "$@"\n`, { mode: 0o755 })
+  // Ansible otherwise looks for results a thousand times a second.
+  writeFileSync(join(home, '.ansible.cfg'), '[defaults]\ninternal_poll_interval = 0.01\n')
   const playbook = `#!/bin/sh\nexec ${venv}/bin/python3 ${venv}/bin/ansible-playbook "$@"\n`
   writeFileSync(join(home, 'bin/ansible-playbook'), playbook, { mode: 0o755 })
 }

@@ -6,7 +6,7 @@ import { CLUSTER, type PlaybookLab } from './playbook-lab.ts'
 import { patiently } from './quick-hosts.ts'
 
 export const ANALYST = `{{ an "analyst's" $password }} \\ é`
-export const REPORTING = { ansible_host: '192.0.2.14', matriarch_reporting: true }
+const REPORTING = { ansible_host: '192.0.2.14', matriarch_reporting: true }
 const ROUTER = 'host=127.0.0.1 port=6430'
 
 /** Logs in from the application's host. @returns the answer or the error */
@@ -18,7 +18,7 @@ export async function ask(lab: PlaybookLab, login: string, password: string, sql
 const generated = (lab: PlaybookLab, role: string): string =>
   readFileSync(join(lab.home, `orders/${role}.password`), 'utf8').trim()
 
-/** Adds a database with its owner and an extension, a role with an access rule, a backup schedule and a reporting replica. */
+/** Adds a database with its owner and an extension, a role with an access rule, a backup schedule, a tag and a reporting replica. */
 export async function grow(lab: PlaybookLab): Promise<void> {
   writeFileSync(join(lab.home, 'analyst.password'), `${ANALYST}\n`)
   Object.assign(lab.inventory.all.vars, {
@@ -29,7 +29,15 @@ export async function grow(lab: PlaybookLab): Promise<void> {
   })
   const own = { matriarch_own_parameters: { work_mem: '77MB' }, matriarch_tags: { team: 'sales' } }
   lab.inventory.matriarch_servers.hosts.db4 = { ...REPORTING, ...own }
-  await lab.succeed(CLUSTER)
+  lab.inventory.matriarch_servers.hosts.db3.matriarch_tags = { failover_priority: 2 }
+  // Another backup directory must not move the backups.
+  await lab.host('db1').do('install -d -o postgres /srv/other')
+  lab.inventory.all.vars.matriarch_backups = '/srv/other'
+  assert.match(await lab.succeed(CLUSTER), /its backups in another place than \/srv\/other/)
+  await lab
+    .host('db1')
+    .do('grep -x repo1-path=/srv/backups /var/lib/matriarch/pgbackrest-orders.conf && rmdir /srv/other')
+  assert.match(await lab.host('db1').do('matriarchctl list'), /failover_priority: 2/)
 
   const pages = "CREATE TABLE pages AS SELECT similarity('a', 'a') AS same; TABLE pages"
   assert.equal(await ask(lab, `${ROUTER} user=wiki dbname=wiki`, generated(lab, 'wiki'), pages), '1')
@@ -46,7 +54,7 @@ export async function grow(lab: PlaybookLab): Promise<void> {
 }
 
 /** db4 streams, and counts for nothing. */
-export async function assertReporting(lab: PlaybookLab): Promise<void> {
+async function assertReporting(lab: PlaybookLab): Promise<void> {
   const leader = lab.host(await lab.leader())
   const raft = await leader.do('matriarchctl raft status')
   assert.deepEqual(raft.match(/^\| \S+ +\| Learner/gm), ['| 192.0.2.14:2380 | Learner'], raft)
@@ -64,17 +72,6 @@ export async function assertReporting(lab: PlaybookLab): Promise<void> {
     assert.doesNotMatch(output, /^\W*(warning|error|fail).*db4/im, output)
   }
   await patiently('status is content', async () => (await leader.tryTo('matriarchctl status')).status === 0)
-}
-
-/** The run changes nothing, and so leaves a DBA's own edits alone. */
-export async function repeatRun(lab: PlaybookLab): Promise<void> {
-  const leader = lab.host(await lab.leader())
-  await leader.do('cd /; runuser -u postgres -- psql -Xc "ALTER ROLE wiki NOLOGIN CREATEDB"')
-  await lab.host('db2').do("echo '# by hand' >> /etc/matriarch/patroni.yml")
-  const before = await lab.snapshot()
-  const recap = (await lab.succeed(CLUSTER)).split('PLAY RECAP')[1] ?? ''
-  assert.deepEqual(new Set(recap.match(/changed=\d+/g)), new Set(['changed=0']), recap)
-  assert.deepEqual(await lab.snapshot(), before)
 }
 
 /** The control node runs with -vvv and --diff. */

@@ -26,8 +26,6 @@ interface Options {
   readonly lay?: (home: string) => Promise<void> | void
   /** The hosts' file system. */
   readonly archive?: string
-  /** The addresses of further hosts, by name. */
-  readonly more?: Readonly<Record<string, string>>
 }
 
 export class PlaybookLab {
@@ -39,10 +37,10 @@ export class PlaybookLab {
   #hosts: Hosts | string = './check --only installation makes the packages'
   #hasFailed = false
 
-  constructor(ansible: string, { lay = layCheckout, archive = debian12, more = {} }: Options = {}) {
+  constructor(ansible: string, { lay = layCheckout, archive = debian12 }: Options = {}) {
     before(async () => {
       if (archive === '') return
-      this.#hosts = await Hosts.boot(debian(archive), { ...ADDRESSES, ...more })
+      this.#hosts = await Hosts.boot(debian(archive), ADDRESSES)
       if (typeof this.#hosts === 'string') return
       await lay(this.home)
       await prepareAnsible(this.home, this.#hosts, ansible)
