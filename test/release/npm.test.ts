@@ -16,7 +16,7 @@ const SOURCES = {
 }
 
 for (const [title, sourceOf] of Object.entries(SOURCES)) {
-  test(`Matriarch, installed by npm from ${title}, runs a cluster through a failover`, async (t) => {
+  test(`Matriarch, installed by npm from ${title}, runs a cluster through a drill and a failover`, async (t) => {
     const cluster = await Cluster.create({
       checkout: process.cwd(),
       scope: 'installed',
@@ -37,10 +37,21 @@ for (const [title, sourceOf] of Object.entries(SOURCES)) {
     const [n1, n2] = [cluster.member('n1'), cluster.member('n2')]
     await n1.sql('CREATE TABLE kept AS SELECT 1 AS id')
     await until('n2 has the row', HEAL_MS, () => n2.sql('TABLE kept'))
-    await n1.killHost()
-    await cluster.writable(HEAL_MS, { otherThan: n1 })
-    assert.deepEqual(await n2.sql('DELETE FROM kept RETURNING id'), [{ id: 1 }])
-    assert.match((await run(cluster, join(bin, 'matriarchctl'), ['-c', n2.configFile, 'list'])).stdout, /n2 .*Leader/)
+    const ctl = (...words: readonly string[]) =>
+      run(cluster, join(bin, 'matriarchctl'), ['-c', n1.configFile, ...words], { limitMs: HEAL_MS })
+    await until('status has nothing to report', HEAL_MS, async () => {
+      const { code, stdout } = await ctl('status')
+      assert.equal(code, 0, stdout)
+      return true
+    })
+    const drill = await ctl('drill', '--switchover', '--force')
+    assert.equal(drill.code, 0, drill.stdout + drill.stderr)
+    assert.match(drill.stdout, /Lost commits +0\b/)
+    assert.equal(await cluster.healthy(HEAL_MS), n2)
+    await n2.killHost()
+    await cluster.writable(HEAL_MS, { otherThan: n2 })
+    assert.deepEqual(await n1.sql('DELETE FROM kept RETURNING id'), [{ id: 1 }])
+    assert.match((await ctl('list')).stdout, /n1 .*Leader/)
     const imports = `import('matriarch').then((library) => console.log(typeof library.MatriarchClient))`
     assert.equal(await sh(project, 'node -e "$1"', imports), 'function\n')
   })
