@@ -214,7 +214,7 @@ test('5.3 what a killed base backup left in tablespaces and in the WAL directory
   await source.ask('CREATE TABLE public.elsewhere (i int) TABLESPACE elsewhere')
   // This WAL is left over from a data directory that no longer exists.
   await mkdir(join(wal, 'archive_status'), { recursive: true })
-  await writeFile(join(wal, '000000010000000000000001'), '')
+  for (const name of ['000000010000000000000001', 'pgsql_tmp.matriarch_reserve']) await writeFile(join(wal, name), '')
   const dies = await script(
     'dying_basebackup',
     `if [ ! -e ${scripts}/died ]; then touch ${scripts}/died; mkdir -p ${here}/PG_15_202209061/5; echo x > ${here}/PG_15_202209061/5/1; cp $(dirname $DATA)/.data.unfinished ${scripts}/note; kill -9 $$; fi

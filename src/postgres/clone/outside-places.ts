@@ -24,9 +24,9 @@ import { newWalDirectoryPath } from '../wal/wal-place.ts'
 
 /** What PostgreSQL makes in a tablespace: `PG_15_202209061`. */
 const VERSION_FOLDER = /^PG_\d+(?:\.\d+)?_\d+$/
-/** The entries of `pg_wal`: segments (also partial ones), history files, backup history files and subdirectories. */
+/** The entries of `pg_wal`: segments (also partial ones), history files, backup history files, subdirectories and the agent's own files. */
 const WAL_ENTRY =
-  /^(?:[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|archive_status|summaries|xlogtemp\.\d+)$/
+  /^(?:[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|archive_status|summaries|xlogtemp\.\d+|pgsql_tmp\.matriarch_\w+)$/
 
 /** The WAL directory that the options of pg_basebackup name; `null`: it is in the data directory. */
 export function walDirectoryOf(args: readonly string[]): string | null {

@@ -386,7 +386,7 @@ export class ConfigurationFiles {
     return Boolean(this.state.recovery) && (await keepsAllWal(walFolder(this.dataDir)))
   }
 
-  /** Whether postgresql.conf still keeps all WAL for the sake of segments that have been archived since (keep-all.ts). */
+  /** Whether postgresql.conf still keeps all WAL for the sake of segments that have been saved since (keep-all.ts). */
   async isWalKeptNeedlessly(): Promise<boolean> {
     const keepsAll = (parameters: Parameters): boolean => valueOf(parameters, this.#walKeepParameter) === KEEP_ALL
     return keepsAll(this.state.written) && !keepsAll(this.inForce.parameters) && !(await this.#mustKeepAllWal())

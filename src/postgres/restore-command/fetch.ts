@@ -1,6 +1,6 @@
 /** Fetches one file from the WAL archive with the server's own `restore_command`, so that the agent can see what PostgreSQL would get there. */
 import { mkdir, rm } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { dataDirectoryModes, exists, TEMPORARY_DIRECTORY } from '../files.ts'
@@ -18,8 +18,6 @@ interface FetchRequest {
   readonly name: string
   /** Names the scratch folder. Callers that may fetch the same file at the same time need different ones. */
   readonly caller?: string
-  /** An absolute directory for the scratch folder, in place of the data directory, whose disk may be full. */
-  readonly place?: string
 }
 
 /** `absent` does not prove that the archive lacks the file, because most commands give the same answer during an outage. */
@@ -34,16 +32,16 @@ export type Fetched<T> =
  */
 export async function fetchFromArchive<T>(
   { config, commands, clock }: FetchParts,
-  { command, name, caller = 'matriarch', place = TEMPORARY_DIRECTORY }: FetchRequest,
+  { command, name, caller = 'matriarch' }: FetchRequest,
   read: (path: string) => Promise<T>,
   signal: AbortSignal,
 ): Promise<Fetched<T>> {
   const { dataDir } = config().postgresql
-  const folder = `${place}/${caller}_${name}`
-  const scratch = resolve(dataDir, folder)
+  const folder = `${TEMPORARY_DIRECTORY}/${caller}_${name}`
+  const scratch = join(dataDir, folder)
   await rm(scratch, { recursive: true, force: true })
   // The mkdir is not recursive, or it would create a data directory that has just been moved aside.
-  await mkdir(resolve(dataDir, place), (await dataDirectoryModes(dataDir)).directory).catch(() => undefined)
+  await mkdir(join(dataDir, TEMPORARY_DIRECTORY), (await dataDirectoryModes(dataDir)).directory).catch(() => undefined)
   await mkdir(scratch, { mode: 0o700 })
   try {
     const argv = inDataDirectory(dataDir, expandWalCommand(unwrapRestoreCommand(command), folder, name))

@@ -1,14 +1,15 @@
 /**
  * The backlog is the WAL that a primary had not archived when it stopped. pg_rewind deletes it, and a standby recycles it without archiving it, so
  * PITR could not pass that point. The agent therefore archives it first, or copies it out of `pg_wal` and archives it from there (wal-copies.ts).
- * What cannot be copied stays in `pg_wal` (keep-all.ts), from where `WalKeeper` archives it.
+ * What cannot be copied stays in `pg_wal` (keep-all.ts) until the standby no longer needs it, and is then moved.
  *
  * Invariant: a segment in `pg_wal` loses its `.ready` mark only when the archive has it, or when a copy has the mark instead.
  */
 
-import { readdir, rename } from 'node:fs/promises'
+import { readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { inheritedSegments, type WalBacklog } from '../../cluster/wal/archiving.ts'
+import { SEGMENT_NAME } from '../../cluster/wal/wal-segment.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
@@ -85,8 +86,33 @@ export class ArchiveBacklog {
       log.warning(`The server starts while its unarchived WAL is still being copied: ${rangeText(remaining)}`)
   }
 
-  get isCopying(): boolean {
-    return this.#copying !== null
+  /**
+   * Does for a running former primary what its restartpoints cannot while it keeps all WAL: it removes the segments that `isObsolete` names, but
+   * moves the unarchived ones to the copies. It stops keeping all WAL once none is left, or if they cannot be moved, because the disk would fill.
+   */
+  async releaseKeptWal(isObsolete: (name: string) => boolean): Promise<void> {
+    if (this.#copying) return
+    const wal = this.#wal
+    const unarchived = await this.#unarchivedInWal()
+    const segments = (await readdir(wal)).filter((name) => SEGMENT_NAME.test(name) || unarchived.includes(name))
+    const obsolete = segments.filter(isObsolete)
+    try {
+      for (const name of obsolete) {
+        await (unarchived.includes(name) ? this.copies.move(name) : rm(join(wal, name), { force: true }))
+        for (const as of ['ready', 'done'] as const) await rm(archiveStatusPath(wal, name, as), { force: true })
+      }
+      if (unarchived.some((name) => !obsolete.includes(name))) return
+      this.#report.clearUncopied()
+    } catch (error) {
+      const uncopied = await this.#unarchivedInWal()
+      void this.#report.showUncopied(
+        { case: 'given_up', range: rangeText(uncopied), error: errorText(error) },
+        uncopied[0],
+      )
+    } finally {
+      if (obsolete.length > 0) void this.copies.archive()
+    }
+    await setKeepsAllWal(wal, false)
   }
 
   /** Archives the backlog of the stopped server, or copies it for later. @returns why some of the backlog is still only in `pg_wal` */

@@ -3,7 +3,7 @@
  * later. The copies are in `<diverged_wal.dir>/unarchived-<system identifier>`. The folder looks like `pg_wal`, because pgBackRest's asynchronous
  * mode and WAL-G read the `archive_status` files beside a segment.
  *
- * Invariant: a `.ready` mark there is written after its copy is synced, and both are deleted only when the archive has the segment. A mark without a
+ * Invariant: a file there has a `.ready` mark only once it is whole, and both are deleted only when the archive has the segment. A mark without a
  * copy stands for a segment that only another member may have.
  */
 import { createHash } from 'node:crypto'
@@ -102,6 +102,16 @@ export class WalCopies {
     }
   }
 
+  /** Saves a segment that PostgreSQL no longer needs by renaming it, which takes no room. @throws if `pg_wal` is on another file system */
+  async move(name: string): Promise<void> {
+    const wal = walFolder(this.#parts.config().postgresql.dataDir)
+    const folder = await this.#makeFolder()
+    // The mark comes first, so that a crash leaves no segment without one.
+    await this.#writeReadyMark(folder, name)
+    await rename(join(wal, name), join(folder, name))
+    await syncDirectory(folder)
+  }
+
   /** Writes a `.ready` mark without a copy for segments that this member does not have. They are reported until they appear in the archive. */
   async markMissing(names: readonly string[]): Promise<void> {
     for (const name of names) await this.#writeReadyMark(await this.#makeFolder(), name)
@@ -181,7 +191,7 @@ export class WalCopies {
       (await withBudget(clock, ARCHIVE_MS, signal, (budget) =>
         archiveSegment(this.#parts, command, name, budget.signal, folder),
       ))
-    if ((command === null || failure !== null) && !(await this.isInArchive(folder, name, signal))) {
+    if ((command === null || failure !== null) && !(await this.#isInArchive(folder, name, signal))) {
       if (failure) log.warning(failure)
       return false
     }
@@ -192,13 +202,13 @@ export class WalCopies {
   }
 
   /** Another member, or a call that was cut off, may have archived the segment already, and many archive commands fail for a file that exists. */
-  async isInArchive(folder: string, name: string, signal: AbortSignal): Promise<boolean> {
+  async #isInArchive(folder: string, name: string, signal: AbortSignal): Promise<boolean> {
     const command = this.#parts.server.state === 'running' ? this.restoreCommand : null
     if (command === null) return false
     const copy = join(folder, name)
     const matchesCopy = async (path: string): Promise<boolean> =>
       !(await exists(copy)) || (await digest(path)) === (await digest(copy))
-    const fetched = await fetchFromArchive(this.#parts, { command, name, place: folder }, matchesCopy, signal)
+    const fetched = await fetchFromArchive(this.#parts, { command, name }, matchesCopy, signal)
     return fetched.kind === 'delivered' && fetched.value
   }
 }

@@ -14,7 +14,7 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import type { GivenUpSlots } from '../slots/gaps.ts'
 import { isGapAcknowledged } from '../slots/gaps.ts'
-import { archiveReadySegments, type SegmentCopyOptions } from '../wal/archive.ts'
+import { archiveReadySegments } from '../wal/archive.ts'
 import { keepsAllWal, setKeepsAllWal } from '../wal/keep-all.ts'
 import {
   firstUnarchived,
@@ -31,6 +31,7 @@ import {
   type Cluster,
   freeSpaceThreshold,
   holderName,
+  isObsoleteSegment,
   isWalRetentionStuck,
   judgeWalSpace,
   retentionProblem,
@@ -74,10 +75,7 @@ export interface WalSample extends Pick<WalDisk, 'freeBytes' | 'totalBytes'> {
 type Parts = Pick<Context, 'clock' | 'log' | 'problems' | 'config' | 'commands'> & {
   readonly server: Pick<WatchedServer, 'state' | 'role'>
   readonly sql: Pick<SqlSessions, 'connector' | 'superuserKeywords' | 'checkpoint'>
-  readonly backlog: {
-    readonly isCopying: boolean
-    readonly copies: { isInArchive(folder: string, name: string, signal: AbortSignal): Promise<boolean> }
-  }
+  readonly backlog: { releaseKeptWal(isObsolete: (name: string) => boolean): Promise<void> }
 }
 
 /** The highest assumed rate of WAL. The next check of the disk comes before WAL at this rate could use up the free space. */
@@ -161,17 +159,18 @@ export class WalKeeper implements GivenUpSlots {
       host.onSample(null)
       return Number.POSITIVE_INFINITY
     }
-    const keepsAll = await this.#archiveKeptWal(disk, host)
     const walBytes = disk.segments.length * disk.segmentBytes
     const reserved = await reserveBytes(this.#directory)
     const threshold = freeSpaceThreshold(host.cluster().settings.minFreeWalBytes, disk)
     problems.report('wal_threshold_refused', threshold.refusal, (text) => log.error(text))
     // If all WAL is small compared with the free space, it does not matter what retains it. But a slot that was given up is still followed, until its
     // consumer has caught up.
-    const isWalLarge = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
+    const keepsAll = await keepsAllWal(this.#directory)
+    const isWalLarge = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0 || keepsAll
     if (!isWalLarge) this.#reset()
     if (this.#retention && server.state !== 'running') this.#retention = { ...this.#retention, roomBytes: null }
     const verdict = isWalLarge && server.state === 'running' ? await this.#reclaimSpace(disk, host, keepsAll) : null
+    if (keepsAll && verdict) await this.#releaseKeptWal(host)
     host.onSample({ ...disk, walBytes, reserveBytes: reserved, retention: this.#retention })
     const hasArchivedWhatItCan = this.#hasArchivedWhatItCan
     this.#hasArchivedWhatItCan = false
@@ -182,20 +181,12 @@ export class WalKeeper implements GivenUpSlots {
     return disk.freeBytes
   }
 
-  /**
-   * Archives the WAL for which a former primary keeps all of its WAL (keep-all.ts), and ends that once none waits, or an archiver has taken over.
-   * @returns whether all WAL is still kept
-   */
-  async #archiveKeptWal(disk: WalDisk, host: WalKeeperHost): Promise<boolean> {
-    if (!(await keepsAllWal(this.#directory))) return false
-    if (this.#parts.server.state !== 'running' || this.#parts.backlog.isCopying) return true
-    if (this.#hasArchiver || (await firstUnarchived(this.#directory, disk)) === null) {
-      await setKeepsAllWal(this.#directory, false)
-      host.wake()
-      return false
-    }
-    this.#archiveInBackground(host)
-    return true
+  /** A server that archives keeps its unarchived WAL by itself (keep-all.ts). */
+  async #releaseKeptWal(host: WalKeeperHost): Promise<void> {
+    const facts = this.#lastFacts
+    if (this.#hasArchiver) await setKeepsAllWal(this.#directory, false)
+    else if (facts?.users.inRecovery && !host.isRepairing())
+      await this.#parts.backlog.releaseKeptWal((name) => isObsoleteSegment(name, facts))
   }
 
   #reset(): void {
@@ -311,7 +302,11 @@ export class WalKeeper implements GivenUpSlots {
   ): Promise<void> {
     const cluster = host.cluster()
     const unarchived = await firstUnarchived(this.#directory, disk)
-    if (unarchived !== null && !this.#hasArchiver && !hasArchivedWhatItCan) return this.#archiveInBackground(host)
+    if (unarchived !== null && !this.#hasArchiver && !hasArchivedWhatItCan) {
+      if (cluster.settings.paused || host.isRepairing()) return
+      // The checks go on while archive_command takes its time.
+      return void this.#attemptRemedy('Archiving the WAL of the stopped primary', () => this.#archive(host))
+    }
     // Once the agent has archived what it can, the rest does not count as retained. With `archive_library` only a running server can archive it, and
     // that server needs the reserve to start.
     const facts = this.#lastFacts && {
@@ -346,21 +341,11 @@ export class WalKeeper implements GivenUpSlots {
     )
   }
 
-  /** The checks go on while archive_command takes its time. */
-  #archiveInBackground(host: WalKeeperHost): void {
-    if (host.cluster().settings.paused || host.isRepairing()) return
-    void this.#attemptRemedy('Archiving the WAL of the stopped primary', () => this.#archive(host))
-  }
-
   /** Runs `archive_command` in place of the archiver. Returns why it has not archived everything, or `null`. */
   async #archive({ signal, isRepairing }: WalKeeperHost): Promise<string | null> {
     const shouldContinue = (): boolean => !this.#hasArchiver && !isRepairing()
-    const snapshots: SegmentCopyOptions = {
-      // The temporary directory may be on the disk that is full.
-      places: scratchDirectories(),
-      mayReadInPlace: () => this.#parts.server.state !== 'running',
-      isInArchive: (folder, name) => this.#parts.backlog.copies.isInArchive(folder, name, signal),
-    }
+    // The temporary directory may be on the disk that is full.
+    const snapshots = { places: scratchDirectories(), mayReadInPlace: () => this.#parts.server.state !== 'running' }
     const isDone = await withBudget(this.#parts.clock, REMEDY_LIMIT_MS, signal, (budget) =>
       archiveReadySegments(this.#parts, budget.signal, shouldContinue, snapshots),
     )

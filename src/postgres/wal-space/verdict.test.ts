@@ -7,7 +7,14 @@ import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
-import { freeSpaceThreshold, holderName, isWalRetentionStuck, judgeWalSpace, type WalFacts } from './verdict.ts'
+import {
+  freeSpaceThreshold,
+  holderName,
+  isObsoleteSegment,
+  isWalRetentionStuck,
+  judgeWalSpace,
+  type WalFacts,
+} from './verdict.ts'
 import { type RetainingSlot, readWalUsers, Standstills } from './wal-users.ts'
 
 const MB = 2 ** 20
@@ -43,6 +50,7 @@ function facts({ dynamic = {}, slot, voters, freeMb = 100, recycled = 0, unarchi
       end,
       replayed: end,
       redo: end,
+      redoTimeline: 2,
       keepBytes: 0,
       archives: true,
       archivesAsStandby: false,
@@ -195,4 +203,13 @@ test('wal_keep_size is blamed for a full disk only if its WAL takes a good part 
   const isBlamed = (mb: number): boolean =>
     judgeWalSpace({ ...full, users: { ...full.users, slots: [], keepBytes: mb * MB } }).isFilling
   assert.deepEqual([isBlamed(128), isBlamed(1024)], [false, true])
+})
+
+test("a former primary's segment is obsolete only behind a restartpoint on a later timeline, and behind every slot", () => {
+  const withSlot = facts({ slot: { position: lsn(3 * SEGMENT + 1) } })
+  const obsolete = (given: WalFacts, ...names: string[]) => names.map((name) => isObsoleteSegment(name, given))
+  assert.deepEqual(obsolete(withSlot, '000000010000000000000002', '000000010000000000000003'), [true, false])
+  assert.deepEqual(obsolete(withSlot, '000000020000000000000002'), [false])
+  const without = { ...withSlot, users: { ...withSlot.users, slots: [] } }
+  assert.deepEqual(obsolete(without, '000000010000000000000063', '000000010000000000000064'), [true, false])
 })

@@ -5,6 +5,7 @@ import type { Observed } from '../../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
+import { segmentStart } from '../../cluster/wal/wal-segment.ts'
 import { isIgnored } from '../core/wanted-slots.ts'
 import { least, type WalDisk } from '../wal/wal-disk.ts'
 import type { RetainingSlot, Standstill, WalUsers } from './wal-users.ts'
@@ -147,6 +148,16 @@ export function isWalRetentionStuck(facts: WalFacts): boolean {
     (one) =>
       one.position <= blockingLsn && (one.kind === 'archiver' || (one.kind === 'slot' && one.standing === 'permanent')),
   )
+}
+
+/**
+ * Whether a former primary no longer needs this segment of its own. That takes a restartpoint on a later timeline, because until then the server may
+ * have diverged, and pg_rewind reads older WAL.
+ */
+export function isObsoleteSegment(name: string, { users, disk }: Pick<WalFacts, 'users' | 'disk'>): boolean {
+  const end = segmentStart(name, disk.segmentBytes) + disk.segmentBytes
+  const needed = [users.redo, ...users.slots.map(({ position }) => position)]
+  return Number.parseInt(name.slice(0, 8), 16) < users.redoTimeline && needed.every((position) => end <= position)
 }
 
 function mayGiveUp(holder: Holder): holder is SlotHolder {

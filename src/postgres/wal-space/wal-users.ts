@@ -29,6 +29,7 @@ export interface WalUsers {
   readonly replayed: Lsn
   /** The redo point of the last checkpoint or restartpoint. */
   readonly redo: Lsn
+  readonly redoTimeline: number
   /** `wal_keep_size`, or `wal_keep_segments` in bytes before PostgreSQL 13. */
   readonly keepBytes: number
   /**
@@ -45,7 +46,7 @@ export interface WalUsers {
 export const WAL_USERS = `SELECT r AS in_recovery,
   (CASE WHEN r THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END)::text AS replayed,
   pg_last_wal_receive_lsn()::text AS received,
-  (SELECT redo_lsn::text FROM pg_control_checkpoint()) AS redo,
+  redo_lsn::text AS redo, timeline_id AS redo_timeline,
   coalesce(pg_size_bytes(current_setting('wal_keep_size', true)),
     current_setting('wal_keep_segments', true)::bigint * pg_size_bytes(current_setting('wal_segment_size')))::text AS keep_bytes,
   current_setting('archive_mode') AS archive_mode,
@@ -54,7 +55,7 @@ export const WAL_USERS = `SELECT r AS in_recovery,
   (SELECT coalesce(json_agg(s), '[]') FROM (
     SELECT s.*, EXISTS (SELECT FROM pg_stat_get_wal_senders() WHERE pid = s.active_pid AND sync_state <> 'async') AS synchronous
     FROM pg_get_replication_slots() s) s) AS slots
-FROM pg_is_in_recovery() r`
+FROM pg_is_in_recovery() r, pg_control_checkpoint()`
 
 /** Reads the row of `WAL_USERS`. Slots that retain no WAL, because they have no `restart_lsn` or are invalidated, are left out. */
 export function readWalUsers(row: SqlRow): WalUsers {
@@ -91,6 +92,7 @@ export function readWalUsers(row: SqlRow): WalUsers {
     end: inRecovery ? maxLsn(replayed, parseLsn(row['received'])) : replayed,
     replayed,
     redo: parseLsn(row['redo']) ?? ZERO_LSN,
+    redoTimeline: Number(row['redo_timeline']),
     keepBytes: Number(row['keep_bytes']) || 0,
     archives: row['archive_mode'] !== 'off',
     archivesAsStandby: row['archive_mode'] === 'always',

@@ -11,7 +11,6 @@ import { archiveReadySegments, archiveSegmentCopy, archiveStatusPath, readySegme
 
 const SEGMENT = '000000010000000000000003'
 const ARCHIVED = '../archive/%f'
-const lacks = async () => false
 
 /** A data directory with one segment that waits to be archived. In place of `postgres -C`, a script prints the two settings. */
 async function waiting(t: TestContext, command: string) {
@@ -59,11 +58,7 @@ test('a segment that a standby recycles while archive_command reads it is archiv
   const { context, root, archive, scratch } = await waiting(t, command)
   const places = [join(root, 'missing'), scratch]
   assert.equal(
-    await archiveSegmentCopy(context, command, SEGMENT, t.signal, {
-      places,
-      mayReadInPlace: () => true,
-      isInArchive: lacks,
-    }),
+    await archiveSegmentCopy(context, command, SEGMENT, t.signal, { places, mayReadInPlace: () => true }),
     null,
   )
   assert.equal(await readFile(join(archive, SEGMENT), 'utf8'), 'old WAL')
@@ -73,7 +68,7 @@ test('a segment that a standby recycles while archive_command reads it is archiv
 test('a segment that has lost its .ready file while it was copied is not archived', async (t) => {
   const { context, wal, archive, scratch } = await waiting(t, '')
   await rm(archiveStatusPath(wal, SEGMENT, 'ready'))
-  const how = { places: [scratch], mayReadInPlace: () => true, isInArchive: lacks }
+  const how = { places: [scratch], mayReadInPlace: () => true }
   assert.match(
     String(await archiveSegmentCopy(context, `cp %p ${ARCHIVED}`, SEGMENT, t.signal, how)),
     /no longer waits/,
@@ -87,7 +82,6 @@ test('without room for a temporary copy of a segment, archiving fails, unless th
     archiveSegmentCopy(context, `cp %p ${ARCHIVED}`, SEGMENT, t.signal, {
       places: [join(root, 'missing')],
       mayReadInPlace: () => may,
-      isInArchive: lacks,
     })
   assert.match(String(await attempt(false)), /cannot be copied.*ENOENT/)
   assert.deepEqual(await readdir(archive), [])

@@ -62,8 +62,6 @@ export interface SegmentCopyOptions {
   readonly places: readonly string[]
   /** Asked if no directory has room for the copy. */
   readonly mayReadInPlace: () => boolean
-  /** Asked if the command refuses the copy in `folder`, because the new primary may have archived the same segment. */
-  readonly isInArchive: (folder: string, name: string) => Promise<boolean>
 }
 
 /**
@@ -76,7 +74,7 @@ export async function archiveSegmentCopy(
   command: string,
   name: string,
   signal: AbortSignal,
-  { places, mayReadInPlace, isInArchive }: SegmentCopyOptions,
+  { places, mayReadInPlace }: SegmentCopyOptions,
 ): Promise<string | null> {
   const wal = walFolder(context.config().postgresql.dataDir)
   const errors: string[] = []
@@ -90,8 +88,7 @@ export async function archiveSegmentCopy(
       await writeFile(archiveStatusPath(folder, name, 'ready'), '')
       const isIntact = (await exists(join(wal, name))) && (await exists(archiveStatusPath(wal, name, 'ready')))
       if (!isIntact) return `WAL segment ${name} no longer waits for the archive`
-      const refusal = await archiveSegment(context, command, name, signal, folder)
-      return refusal === null || (await isInArchive(folder, name)) ? null : refusal
+      return await archiveSegment(context, command, name, signal, folder)
     } catch (error) {
       errors.push(errorText(error))
     } finally {

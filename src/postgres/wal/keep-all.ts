@@ -1,6 +1,6 @@
 /**
  * A standby recycles WAL that it has left unarchived as a primary. So while such WAL is only in `pg_wal`, a marker there gives the standby the
- * greatest `wal_keep_size`. The marker is written before the standby starts, and removed once no segment waits for the archive.
+ * greatest `wal_keep_size`. The marker is written before the standby starts, and removed once that WAL is archived or saved.
  */
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { constants } from 'node:fs'
-import { copyFile, mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, mock, test } from 'node:test'
 import { EMPTY_VIEW } from '../../../src/cluster/keys/view.ts'
@@ -108,7 +108,7 @@ test('a former primary is allowed to start as a replica even if saving its unarc
   assert.deepEqual(await readySegments(folder), backlog)
 })
 
-test('a standby keeps the WAL that it could neither archive nor save as a primary, until the archive has it', async () => {
+test('a standby recycles no WAL that it could neither archive nor copy as a primary, and saves it without a copy', async () => {
   const old = await herd.primary('node-1', { parameters: { archive_mode: 'on', archive_command: 'false' } })
   const archive = join(old.root, 'archive')
   await mkdir(archive)
@@ -138,7 +138,9 @@ test('a standby keeps the WAL that it could neither archive nor save as a primar
   await restartpoint()
   for (const name of backlog) assert.ok(await exists(join(wal, name)), `${name} is recycled`)
 
-  await rm(join(old.root, 'archive.sh'))
+  await rm(old.config().divergedWal.dir)
+  const [first = ''] = backlog
+  const { ino } = await stat(join(wal, first))
   const cluster = { view: EMPTY_VIEW, settings: clusterSettings({}, old.config().timing) }
   const host = { cluster: () => cluster, isRepairing: () => false, wake() {}, onSample() {}, signal: never }
   await old.adopt()
@@ -149,9 +151,14 @@ test('a standby keeps the WAL that it could neither archive nor save as a primar
     return (await old.ask('SHOW wal_keep_size')) === '16MB'
   }
   await until(hasItsOwnSetting, 'it no longer keeps all WAL', LIMIT_MS)
+  for (const name of backlog) assert.ok(!(await exists(join(wal, name))), `${name} is still in pg_wal`)
+  const system = await old.dataDirectory.systemIdentifier(never)
+  assert.equal((await stat(join(old.config().divergedWal.dir, `unarchived-${system}`, first))).ino, ino)
+
+  await rm(join(old.root, 'archive.sh'))
+  await until(async () => (await readdir(archive)).length === backlog.length, 'all is archived', LIMIT_MS)
   assert.deepEqual((await readdir(archive)).sort(), backlog)
-  await restartpoint()
-  for (const name of backlog) assert.ok(!(await exists(join(wal, name))), `${name} is still kept`)
+  await until(async () => problem(old) === '', 'the report ends', LIMIT_MS)
 })
 
 test('a crashed primary that has no leader to follow starts without waiting for its unarchived WAL to be saved, and still has that WAL when it is promoted', async () => {

@@ -94,7 +94,12 @@ export const STORAGE = {
       unsaved: when(
         { range: line, error: quote },
         ({ range, error }) =>
-          `WAL is neither archived nor saved (${range}): ${error}. It stays in pg_wal, and can fill the disk. Repair archive_command`,
+          `WAL is neither archived nor saved (${range}): ${error}. Repair archive_command, or make room for a copy`,
+      ),
+      given_up: when(
+        { range: line, error: quote },
+        ({ range, error }) =>
+          `PostgreSQL will recycle WAL that is neither archived nor saved (${range}): ${error}. Repair archive_command, and take a new backup`,
       ),
       of_former_primary: when(
         { oldest: line, error: quote },
