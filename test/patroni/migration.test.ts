@@ -2,10 +2,11 @@ import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
 import { ctl } from '../harness/ctl.ts'
 import { longestGap, reigns } from '../harness/ledger.ts'
-import type { Member } from '../harness/member.ts'
+import { DEFAULT_REPLICATION, type Member } from '../harness/member.ts'
 import type { Kind } from '../harness/patroni.ts'
 import { until } from '../harness/wait.ts'
 import { Writer } from '../harness/writer.ts'
+import { assertFailsOver, assertUnnoticed, quorumInForce, storedMode } from '../release/conversion.ts'
 import { assertNoBug, assertNothingLost, timeline } from '../support/looks.ts'
 import { HEAL_MS, SideBySide } from '../support/side-by-side.ts'
 import { story } from '../support/story.ts'
@@ -17,8 +18,9 @@ const LIMIT_MS = 400_000
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => both.cluster, tell, LIMIT_MS)
 
 before(async () => {
-  // The ttl is long, so that no lease expires merely because the machine is busy. No test here waits for a lease to expire.
-  both = await SideBySide.start('ppp', { timing: { ttl: 90, loopWait: 2, retryTimeout: 10 } })
+  // The ttl is long, so that no lease expires merely because the machine is busy. Only the conversion to quorum commit waits for it.
+  const timing = { ttl: 45, loopWait: 2, retryTimeout: 10 }
+  both = await SideBySide.start('ppp', { timing, dcs: DEFAULT_REPLICATION })
 })
 
 after(() => both?.cluster.destroy())
@@ -85,13 +87,26 @@ async function isPaused(member: Member): Promise<boolean> {
 
 told(
   'a Patroni cluster is migrated to Matriarch while clients write, without a restart, a change of leader or a lost row',
-  () => migrate('matriarch'),
+  async () => {
+    assert.equal(await storedMode(both.cluster), undefined)
+    await migrate('matriarch')
+  },
+)
+
+told(
+  'the migrated cluster, which named no mode, gets quorum commit under writes, and fails over without a lost row',
+  async () => {
+    await assertUnnoticed(both.cluster, () => quorumInForce(both.cluster))
+    await assertFailsOver(both.cluster)
+  },
 )
 
 told(
   'the cluster is migrated back to Patroni while clients write, without a restart, a change of leader or a lost row',
   () => migrate('patroni'),
 )
+
+told('Patroni keeps the quorum commit, and fails over without a lost row', () => assertFailsOver(both.cluster))
 
 told(
   'patronictl and matriarchctl show the same members, and a switchover goes from Patroni to Matriarch and back',
@@ -109,6 +124,7 @@ told(
       [leader, ours, ctl] as const,
       [ours, leader, (_: unknown, words: readonly string[]) => patroni.ctl(words)] as const,
     ]) {
+      await quorumInForce(cluster)
       const words = ['switchover', cluster.scope, '--leader', from.name, '--candidate', to.name, '--force']
       const { writer, result } = await whileWriting(
         cluster,
