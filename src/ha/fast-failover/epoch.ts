@@ -249,6 +249,13 @@ export class Epoch {
     return this.disarm()
   }
 
+  /** Asks the voters that are not `silent` for their release. One that does not give it may have consented to a failover. */
+  async isReleasedByAllBut(silent: readonly string[]): Promise<boolean> {
+    const asked = this.voters.filter(({ name }) => !silent.includes(name))
+    await Promise.all(asked.map((voter) => this.#askForRelease(voter)))
+    return asked.every(({ ticket }) => this.#releases.has(ticket))
+  }
+
   /** Whether so many voters have released the primary that the others are too few to revoke the leader key. */
   get #isReleased(): boolean {
     return this.#releases.size >= this.#heard.needed

@@ -22,9 +22,9 @@ import { DCS_REPEAT_MS, DCS_RESTORE_MIN_MS } from './timing.ts'
 /**
  * Whether another member may have been promoted during the suspension. Usually the members are asked once, and silence counts as no.
  *
- * If the suspension was long enough for a failover and a restore of the DCS, and `isUnrestored` does not speak against one, every known
- * member must answer that it was not promoted. A successful disarm does not prove that,
- * because the leader key may have been deleted by hand rather than revoked by the voters.
+ * If the suspension was long enough for a failover and a restore of the DCS, every known member must answer that it was not promoted. A successful
+ * disarm does not prove that, because the leader key may have been deleted by hand rather than revoked by the voters. The answers are not needed if
+ * nothing hints at either: `isUnrestored` holds, and each voter that answers releases the primary.
  *
  * Without all answers this member keeps asking for `ttl`, and then assumes a successor. Any restore came before this wait, and a successor cannot
  * have renewed its lease since, so that lease has expired when the wait ends. The wait therefore goes on even if the guard kills the server
@@ -45,6 +45,7 @@ export async function mayHaveSuccessor(
   for (let round = 0; ; round++) {
     needsNoProof ??= await isUnrestored(c, epoch)
     const { hasSuccessor, silent, areAllKnown } = await askMembers(c, epoch)
+    if (wasLong && needsNoProof !== false && !(await epoch.isReleasedByAllBut(silent))) needsNoProof = false
     reportAwaited(null)
     if (hasSuccessor) return true
     if (needsNoProof) return false

@@ -153,7 +153,7 @@ test('after a restore of the DCS, a suspended primary does not resume without an
       const ends = [cutFrom(stage, other, [old.name])]
       await stage.until('one voter is left', () => votersOf(stage).length === 1)
       await stage.run(3000)
-      const snapshot = await olderSnapshot(stage)
+      const snapshot = new Map(world.store.tree.keys)
       ends.push(cutFrom(stage, other, [voter.name]))
       const heal = cutFrom(stage, old, [voter.name, STORE])
       await stage.until('the key is revoked', () => stage.holder !== old.name)
