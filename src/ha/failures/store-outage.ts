@@ -77,8 +77,10 @@ export async function leadByConsent(c: Cycle): Promise<CycleResult | null> {
 export async function leadWithinLease(c: Cycle): Promise<CycleResult | null> {
   const { postgres, actions } = c
   if (isFailsafeActive(c) || postgres.role !== 'primary' || postgres.state !== 'running' || actions.running) return null
+  // Fast failover suspends a primary that is cut off, and this cycle has then waited in vain for the server's answer.
+  const hasLostTime = c.settings.peerLeaseMs !== null && (await observeServer(c)) === null
   // An agent that is exiting needs no demotion, because its shutdown stops the server cleanly.
-  if (!(await renewWithinLease(c))) return c.signal.aborted ? result('store-inaccessible') : null
+  if (!(await renewWithinLease(c, hasLostTime))) return c.signal.aborted ? result('store-inaccessible') : null
   c.log.info('The DCS answers again: renewed the leader lock')
   return result('leader-with-lock', c.name)
 }

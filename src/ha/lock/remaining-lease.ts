@@ -19,7 +19,7 @@ const BEFORE_FENCE_MS = 3000
 const PAUSE_MS = 250
 /** After the agent was starved of CPU or memory for this long, a timeout is no evidence against the DCS. */
 const STARVED_MS = 1000
-/** The last attempt of a starved agent takes this share of the time until the fence fires, and leaves the rest to the shutdown. */
+/** The last attempt of an agent that has lost time takes this share of the time until the fence fires, and leaves the rest to the shutdown. */
 const LAST_ATTEMPT = { share: 0.25, maxMs: 2000 }
 
 type RenewalScope = StoreReader & Pick<Cycle, 'signal' | 'fence' | 'log'>
@@ -35,26 +35,28 @@ export function timeToRetryMs({ until, termMs }: OwnLease, firesAt: Instant | nu
   return Math.max(0, Math.min(...limits.map((limit) => elapsedMs(now, limit))))
 }
 
-/** How long a primary may still ask the DCS when its time for retries has passed while it could not run. */
-function lastAttemptMs({ until }: OwnLease, firesAt: Instant | null, now: Instant, starvedMs: number): number {
-  if (firesAt === null || starvedMs < STARVED_MS) return 0
+/** How long a primary may still ask the DCS when its time for retries has passed while it could not use it. */
+function lastAttemptMs({ until }: OwnLease, firesAt: Instant | null, now: Instant): number {
+  if (firesAt === null) return 0
   const leftMs = Math.min(elapsedMs(now, until), elapsedMs(now, firesAt))
   return Math.max(0, Math.min(LAST_ATTEMPT.maxMs, leftMs * LAST_ATTEMPT.share))
 }
 
 /**
  * Tries to renew the lock for as long as the lease allows. All attempts run in this cycle and under one deadline, because another cycle
- * could wait for `retry_timeout` several times. A starved agent then gets one more short attempt.
+ * could wait for `retry_timeout` several times. An agent that has lost some of that time then gets one more short attempt.
+ * @param hasLostTime it has lost time otherwise than by starvation
  * @returns whether the lock was renewed
  */
-export async function renewWithinLease(c: RenewalScope): Promise<boolean> {
+export async function renewWithinLease(c: RenewalScope, hasLostTime = false): Promise<boolean> {
   const { clock, memory, fence } = c
   if (await renewFor(c, timeToRetryMs(memory.lease, fence.firesAt ?? null, clock.now()))) return true
   // The lease is read again. If the DCS has refused the renewal, the lease has ended, and `lastAttemptMs` gives 0.
   const { lease } = memory
   // This is for how long the agent was starved since the lease was last renewed.
   const starvedMs = clock.starvedMs?.(later(lease.until, -lease.termMs)) ?? 0
-  return renewFor(c, lastAttemptMs(lease, fence.firesAt ?? null, clock.now(), starvedMs))
+  if (!hasLostTime && starvedMs < STARVED_MS) return false
+  return renewFor(c, lastAttemptMs(lease, fence.firesAt ?? null, clock.now()))
 }
 
 /** Reads the DCS and tries the renewal until it is done or refused, the lock is no longer this member's, or `limitMs` has passed. */

@@ -80,6 +80,24 @@ for (const [layout, mode] of ONE_OFF) {
   })
 }
 
+for (const layout of ['three members, Kubernetes', 'three members, etcd elsewhere'] as const)
+  test(`a suspended primary asks the DCS once more before it demotes, and needs no restart after a cut of 16 or 20 s: ${layout}`, async () => {
+    for (const ms of [16_000, 20_000])
+      await play(layout, MODES['strict quorum'], async (stage) => {
+        await turnOneOff(stage)
+        const { leader, world } = stage
+        const { postmaster } = leader.server
+        leader.agent?.wake()
+        await stage.run(100)
+        const heal = isolate(world, leader.name)
+        await stage.run(ms)
+        heal()
+        await commits(stage, 2500)
+        await stage.run(15_000)
+        stage.expect(stage.primary === leader && leader.server.postmaster === postmaster, `no restart after ${ms} ms`)
+      })
+  })
+
 for (const layout of ['three members, Raft', 'three members, etcd on their hosts'] as const)
   test(`after an outage of the whole network, the primary resumes without a restart: ${layout}`, async () => {
     for (const ms of [2000, 2400, 3000, 3700, 9000])
