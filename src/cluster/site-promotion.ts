@@ -104,13 +104,23 @@ export function agentUrls(servers: readonly { readonly host: string }[], api: st
  * How the partner looked to this site's leader:
  * - `sound`: it was a standby cluster that could have been promoted.
  * - `absent`: it was silent, or a primary that had not taken over from this site.
- * - `failing`: it answered only with errors.
+ * - `failing`: it answered only with errors, such as "starting up".
+ * - `refusing`: it refused this site's login or certificate.
  * - `forked`: its timeline had left this site's.
  * - `primary`: it had been promoted, and nothing said that this was for production.
  * - `production`: it had a higher promotion number for production, which closes this site.
  * - `source`: this site was its standby cluster, and has recorded no promotion since.
  */
-export const PARTNER_STATES = ['sound', 'absent', 'failing', 'forked', 'primary', 'production', 'source'] as const
+export const PARTNER_STATES = [
+  'sound',
+  'absent',
+  'failing',
+  'refusing',
+  'forked',
+  'primary',
+  'production',
+  'source',
+] as const
 export type PartnerState = (typeof PARTNER_STATES)[number]
 
 /** The field `partner` of the `status` key. */

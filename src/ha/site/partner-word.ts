@@ -21,11 +21,11 @@ export function wordOf(statements: readonly SiteStatement[], own: number): Word 
 }
 
 /** In rising order. A partner that was in one of these states is excused for it, and for those before it. */
-const TROUBLES: readonly PartnerState[] = ['failing', 'forked', 'primary']
+const TROUBLES: readonly PartnerState[] = ['failing', 'refusing', 'forked', 'primary']
 const gravity = (state: PartnerState | undefined): number => TROUBLES.indexOf(state ?? 'sound')
 
 function troubleOf({ kind, shows }: Finding): PartnerState | undefined {
-  return shows ?? (kind === 'failing' || kind === 'suspect' ? 'failing' : undefined)
+  return shows ?? (kind === 'suspect' ? 'refusing' : kind === 'failing' ? 'failing' : undefined)
 }
 
 /**
