@@ -113,6 +113,8 @@ fault(
   1,
   async ({ primary }) => {
     const { name } = primary.metadata
+    // The kubelet asks the API server whether it may show a log, and remembers the answer during the cut.
+    await kubectl(`logs --tail=1 ${name}`)
     // The kubelet removes the log together with the pod.
     const log = kubectl(`logs --follow --since=1s ${name}`).catch(String)
     const { timeline } = scene
