@@ -1,5 +1,6 @@
 // The ways to get a cluster. Each sets only what it must, and returns when the cluster has a primary and a replica.
 // The playbook and the AWS template are checked by their own tests.
+import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -83,9 +84,11 @@ async function migrated(t: TestContext, size: number): Promise<Running> {
   await onHosts(membersOf(hosts, size), hosts.get('app1'), null)
   const patronictl = 'PYTHONPATH=/opt python3 -c "from patroni.ctl import ctl; ctl()" -c /etc/patroni.yml'
   for (const host of membersOf(hosts, size)) {
-    await host.do(`set -e; ${patronictl} pause --wait; systemctl stop patroni; systemctl start matriarch`)
+    // patronictl exits with 0 also after a refusal.
+    assert.match(await host.do(`${patronictl} pause --wait`), /Success/)
+    await host.do('systemctl stop patroni && systemctl start matriarch')
     await until(`${host.name} is back`, HEAL_MS, async () => (await host.do('matriarchctl list')).includes(host.name))
-    await host.do(`${patronictl} resume --wait`)
+    await host.do('matriarchctl resume --wait')
   }
   return { ...(await onHosts(membersOf(hosts, size), hosts.get('app1'), null)), isInherited: true }
 }
