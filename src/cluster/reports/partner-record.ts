@@ -35,6 +35,6 @@ export function parsePartnerRecord(value: Json | undefined): PartnerRecord | nul
   const record = s.read(PartnerRecord, value)
   if (!record) return null
   const was =
-    record.was ?? (record.promotions && 'primary') ?? (record.forks && 'forked') ?? (record.errors && 'refusing')
+    record.was ?? (record.promotions && 'primary') ?? (record.forks && 'forked') ?? (record.errors && 'failing')
   return was && { timeline: record.timeline, was }
 }

@@ -209,6 +209,7 @@ test('the record of a last primary that runs 5.6 excuses what it has seen, and n
   assert.equal(await outcomeWith({ promotions: ['7 1 0/100'] }, 'promoted'), 'opens in doubt')
   assert.equal(await outcomeWith({ errors: ['west1:5432 is full'] }, 'full'), 'opens in doubt')
   assert.equal(await outcomeWith({ errors: ['west1:5432 is full'] }, 'promoted'), 'is closed')
+  assert.equal(await outcomeWith({ errors: ['west1:5432 is full'] }, 'refused login'), 'is held')
   assert.equal(await outcomeWith({}, 'full'), 'is held')
 })
 
