@@ -69,7 +69,7 @@ export function peerLeasePorts(
 
 /** An answer counts only with the voter's ticket, because a proxy that answers 200 to everything has promised nothing. */
 function answerIn(reply: MemberReply, request: PeerLeaseRequest): PeerLeaseAnswer {
-  if (reply.kind === 'silent') return { kind: 'refused', reason: reply.reason }
+  if (reply.kind === 'silent') return { kind: 'refused', reason: reply.reason, isSilent: true }
   if (request.kind === 'heartbeat' && reply.status === 200 && reply.body === watchingAnswer(request.ticket))
     return { kind: 'granted', ticket: request.ticket, watchesEcho: true }
   // An enrollment has no ticket yet, so any well-formed one counts.

@@ -101,10 +101,10 @@ export type VoterRequest =
  */
 export type PeerLeaseRequest = VoterRequest | { readonly kind: 'leaving'; readonly ticket: string }
 
-/** `watchesEcho`: the voter also watches the echo session that the heartbeat has named. */
+/** `watchesEcho`: the voter also watches the echo session that the heartbeat has named. `isSilent`: no answer has arrived. */
 export type PeerLeaseAnswer =
   | { readonly kind: 'granted'; readonly ticket: string; readonly watchesEcho?: true }
-  | { readonly kind: 'refused'; readonly reason: string }
+  | { readonly kind: 'refused'; readonly reason: string; readonly isSilent?: true }
 
 /** The body of the HTTP answer with which a voter grants a heartbeat and watches its echo session. Any other grant is the ticket alone. */
 export const watchingAnswer = (ticket: string): string => `${ticket} watching`

@@ -10,7 +10,7 @@ import type { RaftNode } from '../../raft/node/node.ts'
 export function witnessSender(member: { readonly node: Pick<RaftNode, 'askAt'> }): SendPeerLease {
   return async (address, request, budget) => {
     const reply = await member.node.askAt(address, { do: 'peer-lease', ...request }, budget)
-    if (reply.kind !== 'answer') return { kind: 'refused', reason: reply.reason }
+    if (reply.kind !== 'answer') return { kind: 'refused', reason: reply.reason, isSilent: true }
     const { ticket, failed } = reply.body
     return typeof ticket === 'string' ? { kind: 'granted', ticket } : { kind: 'refused', reason: shortForm(failed) }
   }

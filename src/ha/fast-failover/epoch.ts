@@ -63,6 +63,7 @@ export class Epoch {
   #sequence = 0
   #announcedMs: number
   #end: EpochEnd | null = null
+  #wasReleaseRefused = false
   #hasLoggedFailure = false
 
   /** @param lock `null` for the epoch of an earlier agent, which can only be disarmed */
@@ -249,11 +250,11 @@ export class Epoch {
     return this.disarm()
   }
 
-  /** Asks the voters that are not `silent` for their release. One that does not give it may have consented to a failover. */
-  async isReleasedByAllBut(silent: readonly string[]): Promise<boolean> {
-    const asked = this.voters.filter(({ name }) => !silent.includes(name))
-    await Promise.all(asked.map((voter) => this.#askForRelease(voter)))
-    return asked.every(({ ticket }) => this.#releases.has(ticket))
+  /** Whether a voter has refused the release, now or earlier. It has then consented to a failover, or may have forgotten that it did. */
+  async isReleaseRefused(): Promise<boolean> {
+    const asked = this.voters.filter(({ ticket }) => !this.#releases.has(ticket))
+    await Promise.all(asked.map((voter) => this.#askForRelease(voter, this.timing.silenceMs)))
+    return this.#wasReleaseRefused
   }
 
   /** Whether so many voters have released the primary that the others are too few to revoke the leader key. */
@@ -261,11 +262,10 @@ export class Epoch {
     return this.#releases.size >= this.#heard.needed
   }
 
-  async #askForRelease({ url, ticket }: Voter): Promise<void> {
+  async #askForRelease({ url, ticket }: Voter, limitMs = this.timeoutMs): Promise<void> {
     const { clock, signal, send } = this.#c
-    const answer = await withBudget(clock, this.timeoutMs, signal, (budget) =>
-      send(url, { kind: 'release', ticket }, budget),
-    )
+    const answer = await withBudget(clock, limitMs, signal, (budget) => send(url, { kind: 'release', ticket }, budget))
+    if (answer.kind === 'refused' && !answer.isSilent) this.#wasReleaseRefused = true
     if (answer.kind !== 'granted') return
     const wasReleased = this.#isReleased
     this.#releases.add(ticket)

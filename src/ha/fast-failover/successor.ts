@@ -24,7 +24,7 @@ import { DCS_REPEAT_MS, DCS_RESTORE_MIN_MS } from './timing.ts'
  *
  * If the suspension was long enough for a failover and a restore of the DCS, every known member must answer that it was not promoted. A successful
  * disarm does not prove that, because the leader key may have been deleted by hand rather than revoked by the voters. The answers are not needed if
- * nothing hints at either: `isUnrestored` holds, and each voter that answers releases the primary.
+ * nothing hints at either: `isUnrestored` holds, and no voter has refused to release the primary.
  *
  * Without all answers this member keeps asking for `ttl`, and then assumes a successor. Any restore came before this wait, and a successor cannot
  * have renewed its lease since, so that lease has expired when the wait ends. The wait therefore goes on even if the guard kills the server
@@ -44,8 +44,11 @@ export async function mayHaveSuccessor(
   let needsNoProof = wasLong ? null : true
   for (let round = 0; ; round++) {
     needsNoProof ??= await isUnrestored(c, epoch)
-    const { hasSuccessor, silent, areAllKnown } = await askMembers(c, epoch)
-    if (wasLong && needsNoProof !== false && !(await epoch.isReleasedByAllBut(silent))) needsNoProof = false
+    const [{ hasSuccessor, silent, areAllKnown }, isRefused]: readonly [Answers, boolean] = await Promise.all([
+      askMembers(c, epoch),
+      wasLong && needsNoProof === true && epoch.isReleaseRefused(),
+    ])
+    if (isRefused) needsNoProof = false
     reportAwaited(null)
     if (hasSuccessor) return true
     if (needsNoProof) return false

@@ -145,27 +145,36 @@ test('a standby that saw the lock free and was then cut off from the DCS for lon
     },
   }))
 
-test('after a restore of the DCS, a suspended primary does not resume without an answer from a member that is not a voter, because that member may have taken over', () =>
-  assertClean({
-    async play(stage) {
-      const { leader: old, standbys, world } = stage
-      const [voter = assert.fail(), other = assert.fail()] = standbys
-      const ends = [cutFrom(stage, other, [old.name])]
-      await stage.until('one voter is left', () => votersOf(stage).length === 1)
-      await stage.run(3000)
-      const snapshot = new Map(world.store.tree.keys)
-      ends.push(cutFrom(stage, other, [voter.name]))
-      const heal = cutFrom(stage, old, [voter.name, STORE])
-      await stage.until('the key is revoked', () => stage.holder !== old.name)
-      ends.push(cutFrom(stage, voter, [STORE]))
-      await replaced(stage, old, 15_000)
-      await stage.run(6000)
-      ends.push(cutFrom(stage, other, [STORE]))
-      world.store.tree.restore(snapshot)
-      heal()
-      await healAfter(stage, 8000, ends)
-    },
-  }))
+const VOTER_STATES: Record<string, (stage: Stage, voter: Host) => void> = {
+  runs: () => {},
+  'has lost its PostgreSQL': (_, { server }) => server.kill(),
+  'has a new agent': restartAgent,
+}
+
+for (const [state, meanwhile] of Object.entries(VOTER_STATES))
+  test(`after a restore of the DCS, a suspended primary does not resume without an answer from a member that is not a voter, because that member may have taken over: the voter ${state}`, () =>
+    assertClean({
+      async play(stage) {
+        const { leader: old, standbys, world } = stage
+        const [voter = assert.fail(), other = assert.fail()] = standbys
+        const ends = [cutFrom(stage, other, [old.name])]
+        await stage.until('one voter is left', () => votersOf(stage).length === 1)
+        await stage.run(3000)
+        const snapshot = new Map(world.store.tree.keys)
+        ends.push(cutFrom(stage, other, [voter.name]))
+        const heal = cutFrom(stage, old, [voter.name, STORE])
+        await stage.until('the key is revoked', () => stage.holder !== old.name)
+        ends.push(cutFrom(stage, voter, [STORE]))
+        await replaced(stage, old, 15_000)
+        await stage.run(5500)
+        meanwhile(stage, voter)
+        await stage.run(500)
+        ends.push(cutFrom(stage, other, [STORE]))
+        world.store.tree.restore(snapshot)
+        heal()
+        await healAfter(stage, 8000, ends)
+      },
+    }))
 
 test('a suspended primary does not resume without an answer from a member that is not a voter, even if the restored DCS lists neither that member nor the only voter', () =>
   assertClean({

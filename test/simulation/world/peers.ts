@@ -72,7 +72,7 @@ export class SimPeers implements Peers {
   }
 
   readonly sendPeerLease: SendPeerLease = (url, request, budget) => {
-    const silence: PeerLeaseAnswer = { kind: 'refused', reason: 'no answer' }
+    const silence: PeerLeaseAnswer = { kind: 'refused', reason: 'no answer', isSilent: true }
     if (url !== witnessUrl(WITNESS))
       return this.#request<PeerLeaseAnswer>(url, budget, silence, (agent, reply) =>
         reply(agent.fastFailover.receive(request)),
