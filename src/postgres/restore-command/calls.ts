@@ -9,6 +9,7 @@ import {
   killTree,
   nameOf,
   type ProcessIdentity,
+  signalProcess,
   titleOf,
 } from '../processes/process-table.ts'
 import { RETRY_PAUSE, wrappedFile } from './wrapper.ts'
@@ -24,6 +25,12 @@ export interface RestoreCall {
 export function startupProcess(postmaster: ProcessIdentity): ProcessIdentity | null {
   const oldestFirst = childrenOfSingleThreaded(postmaster.pid).toSorted((a, b) => a.startTicks - b.startTicks)
   return oldestFirst.find(({ pid }) => /^postgres:(?: .+:)? startup(?: |$)/.test(titleOf(pid))) ?? null
+}
+
+/** Ends a WAL receiver that has not begun to stream. The startup process waits for it without a limit, and asks no archive meanwhile. */
+export function endConnectingReceiver(postmaster: ProcessIdentity): void {
+  for (const { pid } of childrenOfSingleThreaded(postmaster.pid))
+    if (/^postgres:(?: .+:)? walreceiver$/.test(titleOf(pid).trim())) signalProcess(pid, 'SIGTERM')
 }
 
 /** The segment that the startup process replays or waits for. */

@@ -12,6 +12,7 @@ import { WatchedProcess } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import type { SqlSessions } from '../sessions/sql-sessions.ts'
 import {
+  endConnectingReceiver,
   isRetrying,
   killRestoreCommand,
   programOf,
@@ -165,8 +166,11 @@ export class RestoreWatch {
     // The call is looked for anew, because one may have begun just before the file was written.
     const running = isSkipped ? restoreCall(startup) : null
     if (running) killRestoreCommand(running)
+    const postmaster = shortcut === 'cannot stream' ? server.current() : null
+    if (!postmaster) return
+    endConnectingReceiver(postmaster)
     // PostgreSQL would sleep for `wal_retrieve_retry_interval` before it asks the archive again. A reload wakes it.
-    if (shortcut === 'cannot stream') server.reload()
+    server.reload()
   }
 
   async #weighPatience(startupState: StartupState, call: RestoreCall | null, signal: AbortSignal): Promise<void> {

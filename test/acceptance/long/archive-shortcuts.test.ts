@@ -115,6 +115,24 @@ told('a replica that returns streams its WAL, although the archive has it too', 
   await hasRow(replica, 12)
 })
 
+told('a replica that returns takes its WAL from the archive if the leader answers no connection', async () => {
+  const [primary, replica] = await whole()
+  beforeRestoring(':')
+  await replica.stop(LIMIT_MS)
+  for (const id of [15, 16]) await archiveRow(primary, id)
+  // After a failover the replica would get the rows from the new leader.
+  await run('edit-config', '--force', '--set', 'primary_stall_timeout=0')
+  const postmaster = primary.postmasterPid() ?? assert.fail()
+  process.kill(postmaster, 'SIGSTOP')
+  try {
+    await replica.start()
+    await hasRow(replica, 16)
+  } finally {
+    process.kill(postmaster, 'SIGCONT')
+  }
+  await run('edit-config', '--force', '--set', 'primary_stall_timeout=null')
+})
+
 told('a failover waits for no call of restore_command if the archive has nothing newer', async () => {
   const [old] = await whole()
   beforeRestoring(HANG_IN_PROMOTION)
