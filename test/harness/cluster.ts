@@ -216,9 +216,9 @@ export class Cluster {
       const [row] = await leader.sql(
         "SELECT NOT pg_is_in_recovery() AS writable, (SELECT count(*)::int FROM pg_stat_replication WHERE state = 'streaming' AND pid NOT IN (SELECT active_pid FROM pg_replication_slots WHERE active AND slot_type = 'logical')) AS streaming",
       )
+      if (row?.['writable'] !== true || row['streaming'] !== running.length - 1) return null
       const reports = await Promise.all(running.map((member) => member.report()))
-      const allRun = reports.every((report) => report?.state === 'running' || report?.state === 'streaming')
-      return row?.['writable'] === true && row['streaming'] === running.length - 1 && allRun && leader
+      return reports.every((report) => report?.state === 'running' || report?.state === 'streaming') && leader
     })
   }
 
