@@ -180,9 +180,9 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'test/support': { rooms: [], packages: ['node:'] },
   'scripts/extension': { rooms: ['scripts/provision'], packages: ['node:'] },
   'test/harness/demo': { rooms: ['test/harness', 'system'], files: ['ctl/drill/checker.ts'], packages: ['node:'] },
-  // The chaos tests need `diagnostics` to read the answers of `status` and the journals, which they check.
+  // The chaos tests need `diagnostics` to read the answers of `status` and the journals, which they check, and `bench` for its load.
   'test/chaos': {
-    rooms: [...PURE, 'diagnostics', 'test/harness', 'test/simulation', 'system', 'fence'],
+    rooms: [...PURE, 'diagnostics', 'test/harness', 'test/simulation', 'test/support', 'bench', 'system', 'fence'],
     packages: ['node:', 'yaml'],
   },
   'test/security': { rooms: ['test/harness', 'test/simulation', 'fence'], packages: ['node:'] },

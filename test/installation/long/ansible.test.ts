@@ -298,7 +298,7 @@ story('an inventory and one run make a standby cluster that streams, unless it u
   await succeed(command)
   const members = await west1.do('matriarchctl list')
   assert.match(members, /Standby Leader/)
-  assert.equal(members.match(/streaming/g)?.length, 3, 3)
+  assert.equal(members.match(/streaming/g)?.length, 3, members)
   assert.match(await west1.do(`cd /; runuser -u postgres -- psql -XAtc 'SELECT datname FROM pg_database'`), /^shop$/m)
   assert.match(await west1.do('matriarchctl -c /etc/matriarch/other-site.yml list'), /db3/)
 
