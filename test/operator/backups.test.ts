@@ -85,7 +85,7 @@ story(
   async () => {
     await applyCluster('reserve', { ...WITH_BACKUPS, standby: { standby_host: 'orders' }, numberOfInstances: 2 })
     const leader = await running('reserve')
-    assert.match(String(await ask(leader, "SELECT pg_read_file('matriarch.copy')")), /standby/)
+    await answers(leader, "SELECT pg_read_file('matriarch.copy') ~ 'standby'", 't')
     await note('orders', 'e')
     for (const pod of ['reserve-0', 'reserve-1']) await answers(pod, NOTES, 'a b c d e')
     assert.match(await run('kubectl matriarch status reserve'), /Not Writable: reserve-\d follows another cluster/)
