@@ -276,6 +276,16 @@ test('the primary site warns of a silent standby site after a minute, and gives 
   assert.match(state.otherSite?.text ?? '', /^Other site there: no answer; it is at most 6\d s and 6\d kB behind/)
 })
 
+test('a site in a drill whose partner is silent says how to become production, and no other site does', async () => {
+  const advises = async (kind: string) => {
+    const sites = new Sites({ site_promotion: { number: 1, kind } })
+    await sites.after(9)
+    sites.loseOtherSite()
+    return /promote-cluster \S+ --production/.test(JSON.stringify((await sites.after(70)).problems))
+  }
+  assert.deepEqual([await advises('drill'), await advises('production')], [true, false])
+})
+
 test('when the standby site is promoted, what it knew about the other site is discarded, and if that site is still a primary site, two primary sites are reported', async () => {
   const sites = new Sites(STANDBY)
   await sites.after(10)

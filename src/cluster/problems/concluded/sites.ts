@@ -14,6 +14,8 @@ import { type LoggedCause, withLoggedCause } from './members.ts'
 interface SiteFault {
   /** This site is the standby cluster. */
   readonly isStandbySite: boolean
+  /** This site was promoted for a drill, so nothing closes the other one. */
+  readonly isDrill: boolean
   readonly name: string | null
   readonly role: string
   readonly leader: string | null
@@ -47,6 +49,17 @@ function promote(fault: SiteFault, { scope }: Circumstances): Proposal {
     {
       command: commandLine`matriarchctl promote-cluster ${scope}`,
       loses: promotionLoss(fault),
+    },
+  )
+}
+
+function endDrill({ scope }: Circumstances): Proposal {
+  return propose(
+    'promote_site',
+    'This site is in a drill. Before you move clients here, make it production, or the other site opens as a second primary when it returns.',
+    {
+      command: commandLine`matriarchctl promote-cluster ${scope} --production`,
+      loses: unknownLoss('the commits of the other site since the drill began; how many is unknown'),
     },
   )
 }
@@ -135,11 +148,12 @@ export const SITES = {
     meaning: 'The standby site does not answer.',
     remedy: 'Check the link.',
     say: silence,
-    remedies: () => [
+    remedies: (fault, around) => [
       propose(
         'repair_site',
         'Check its hosts and the link, and run matriarchctl status there. Until it is back, its replication slot retains WAL here. If it is gone for good, remove that slot and partner_site.',
       ),
+      ...(fault.isDrill ? [endDrill(around)] : []),
     ],
   }),
   other_site_unasked: concluded<SiteFault>({

@@ -6,6 +6,7 @@ import { OTHER_SITE_SLOT } from '../../../cluster/connections/other-site.ts'
 import { isKeptOpen, parsePartnerSite } from '../../../cluster/partner-site.ts'
 import { type Found, found } from '../../../cluster/problems/table.ts'
 import { expectsBackups } from '../../../cluster/site-backups.ts'
+import { sitePromotion } from '../../../cluster/site-promotion.ts'
 import type { OtherSiteReport } from '../../../ports/other-site.ts'
 import { type ClusterFacts, leaderOf } from '../facts.ts'
 import { type OtherSiteState, otherSiteState } from './other-site-report.ts'
@@ -41,7 +42,8 @@ export function otherSiteProblem(facts: ClusterFacts): Found | null {
     other_data: 'other_site_foreign',
     two_primaries: 'two_primary_sites',
   } as const
-  return found(codes[report.fault.cause], { ...report, ...report.fault, isStandbySite })
+  const isDrill = sitePromotion(facts.view.config?.document ?? {}).kind === 'drill'
+  return found(codes[report.fault.cause], { ...report, ...report.fault, isStandbySite, isDrill })
 }
 
 /** Warns that nothing would close this site beside a promoted partner, or else that a restart would close it. */
