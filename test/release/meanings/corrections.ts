@@ -18,4 +18,10 @@ export const CORRECTIONS: readonly Correction[] = [
     change: /\.command: "matriarchctl edit-config meanings --set synchronous_mode_strict=false" -> null$/,
     reason: 'A script that runs `command` must not give up the second copy of each commit.',
   },
+  {
+    releases: ['054196bb'],
+    states: ['healthy', 'paused'],
+    change: /^doctor\S*\[cluster note replication_mode\]\S*: .* -> absent$/,
+    reason: 'Asynchronous replication is now a choice, so doctor has no note about it.',
+  },
 ]

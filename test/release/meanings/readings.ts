@@ -48,7 +48,7 @@ const LEFT_OUT = /\.(fullInMs|last|replayed_timestamp|vote\.(replayed|heard_time
 
 /** A list item is identified by its subject instead of its index, so that an added item does not shift the others. */
 function labelOf(item: Readonly<Record<string, unknown>>): string {
-  if ('severity' in item) return [item['member'] ?? 'cluster', item['severity']].join(' ')
+  if ('severity' in item) return [item['member'] ?? 'cluster', item['severity'], item['code']].join(' ')
   return (
     ['name', 'Member', 'application_name', 'host', 'of', 'code']
       .map((key) => item[key])
