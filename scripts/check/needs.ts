@@ -137,7 +137,6 @@ const FINDS = {
   },
   'arm64 emulator': () => ({ variables: { MATRIARCH_QEMU_ARM64: arm64Emulator() } }),
   Ansible: () => ({ variables: { MATRIARCH_ANSIBLE: ansible(), MATRIARCH_OLDEST_ANSIBLE: oldestAnsible() } }),
-  'newer PgBouncer': () => ({ variables: { MATRIARCH_NEWER_PGBOUNCER: join(companionsBin('trixie'), 'pgbouncer') } }),
   'Debian updates': () => ({ variables: { MATRIARCH_LATER_DEBS: laterDebs() } }),
 } satisfies Record<string, Find | ((options: Options) => void)>
 
