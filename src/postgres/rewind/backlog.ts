@@ -8,6 +8,7 @@
 
 import { readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { LONG_AGO, later } from '../../cluster/time.ts'
 import { inheritedSegments, type WalBacklog } from '../../cluster/wal/archiving.ts'
 import { SEGMENT_NAME } from '../../cluster/wal/wal-segment.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
@@ -31,6 +32,7 @@ const BEFORE_START_MS = 5000
 const COPY_BEFORE_START_MS = 10_000
 /** The limit for one attempt to copy. The next attempt continues where this one ended. */
 const COPY_MS = 600_000
+const COPY_AGAIN_MS = 60_000
 /** The limit for archiving one file while the server is down. */
 export const ARCHIVE_FILE_MS = 60_000
 /** These tools succeed for a file that the archive already has with the same content. */
@@ -47,6 +49,7 @@ export class ArchiveBacklog {
   /** A repeated promotion in the same WAL segment archives nothing again. */
   #segmentOfLastPromotion: string | null = null
   #copying: { readonly abort: AbortController; readonly ended: Promise<unknown> } | null = null
+  #copyAgainAt = LONG_AGO
 
   constructor(parts: BacklogParts) {
     this.#parts = parts
@@ -63,7 +66,7 @@ export class ArchiveBacklog {
    * their `.ready` files are another server's.
    */
   async beforeFollowing(signal: AbortSignal, hasUpstream = true): Promise<void> {
-    const { dataDirectory, clock, server, log } = this.#parts
+    const { dataDirectory, clock, log } = this.#parts
     const state = await peekClusterState(dataDirectory.path)
     // A server that was last a standby has no backlog.
     if (state === null || state === 'in archive recovery' || state === 'shut down in recovery') return
@@ -73,9 +76,7 @@ export class ArchiveBacklog {
     await setKeepsAllWal(this.#wal, true).catch((error: unknown) =>
       log.error(`PostgreSQL may recycle its unarchived WAL before that is saved: ${errorText(error)}`),
     )
-    const abort = new AbortController()
-    const ended = this.#copy(remaining, AbortSignal.any([abort.signal, server.watchSignal]))
-    this.#copying = { abort, ended: ended.finally(() => (this.#copying = null)) }
+    const ended = this.#beginCopy(remaining)
     // Without an upstream the start does not wait for the copying, because the cluster may need this member as its leader. After a clean shutdown it
     // has no WAL to replay or receive, so it recycles no segment meanwhile.
     if (!hasUpstream && state === 'shut down') return
@@ -86,29 +87,42 @@ export class ArchiveBacklog {
       log.warning(`The server starts while its unarchived WAL is still being copied: ${rangeText(remaining)}`)
   }
 
+  #beginCopy(names: readonly string[]): Promise<unknown> {
+    const { server, clock } = this.#parts
+    const abort = new AbortController()
+    const ended = this.#copy(names, AbortSignal.any([abort.signal, server.watchSignal])).finally(() => {
+      this.#copying = null
+      this.#copyAgainAt = later(clock.now(), COPY_AGAIN_MS)
+    })
+    this.#copying = { abort, ended }
+    return ended
+  }
+
   /**
-   * Does for a running former primary what its restartpoints cannot while it keeps all WAL: it removes the segments that `isObsolete` names, but
-   * moves the unarchived ones to the copies. It stops keeping all WAL once none is left, or if they cannot be moved, because the disk would fill.
+   * Saves the backlog for which a running former primary keeps all WAL: by another attempt to copy it, or else by moving its obsolete segments.
+   * The server keeps all WAL until none is left, or until a move fails, because its disk would then fill.
+   * @param isDiskFull the archived segments that are obsolete are deleted too, because the server cannot reach another restartpoint
    */
-  async releaseKeptWal(isObsolete: (name: string) => boolean): Promise<void> {
+  async releaseKeptWal(isObsolete: (name: string) => boolean, isDiskFull: boolean): Promise<void> {
     if (this.#copying) return
     const wal = this.#wal
-    const unarchived = await this.#unarchivedInWal()
-    const segments = (await readdir(wal)).filter((name) => SEGMENT_NAME.test(name) || unarchived.includes(name))
-    const obsolete = segments.filter(isObsolete)
+    // A listing that fails must throw, or it would look as if all were archived.
+    const [files, marks] = [await readdir(wal), new Set(await readdir(join(wal, 'archive_status')))]
+    const marked = (as: 'ready' | 'done'): readonly string[] =>
+      files.filter((name) => SEGMENT_NAME.test(name.replace(/\.partial$/, '')) && marks.has(`${name}.${as}`)).sort()
+    const unarchived = marked('ready')
+    if (unarchived.length > 0 && this.#parts.clock.now() >= this.#copyAgainAt) return void this.#beginCopy(unarchived)
+    for (const name of isDiskFull ? marked('done').filter(isObsolete) : [])
+      for (const path of [join(wal, name), archiveStatusPath(wal, name, 'done')]) await rm(path, { force: true })
+    const obsolete = unarchived.filter(isObsolete)
     try {
-      for (const name of obsolete) {
-        await (unarchived.includes(name) ? this.copies.move(name) : rm(join(wal, name), { force: true }))
-        for (const as of ['ready', 'done'] as const) await rm(archiveStatusPath(wal, name, as), { force: true })
-      }
-      if (unarchived.some((name) => !obsolete.includes(name))) return
+      for (const name of obsolete) await this.copies.move(name)
+      if (obsolete.length < unarchived.length) return
       this.#report.clearUncopied()
     } catch (error) {
       const uncopied = await this.#unarchivedInWal()
-      void this.#report.showUncopied(
-        { case: 'given_up', range: rangeText(uncopied), error: errorText(error) },
-        uncopied[0],
-      )
+      const facts = { range: rangeText(uncopied), error: errorText(error) }
+      void this.#report.showUncopied({ case: 'given_up', ...facts }, uncopied[0])
     } finally {
       if (obsolete.length > 0) void this.copies.archive()
     }

@@ -110,6 +110,7 @@ export class WalCopies {
     await this.#writeReadyMark(folder, name)
     await rename(join(wal, name), join(folder, name))
     await syncDirectory(folder)
+    await rm(archiveStatusPath(wal, name, 'ready'), { force: true })
   }
 
   /** Writes a `.ready` mark without a copy for segments that this member does not have. They are reported until they appear in the archive. */

@@ -75,7 +75,7 @@ export interface WalSample extends Pick<WalDisk, 'freeBytes' | 'totalBytes'> {
 type Parts = Pick<Context, 'clock' | 'log' | 'problems' | 'config' | 'commands'> & {
   readonly server: Pick<WatchedServer, 'state' | 'role'>
   readonly sql: Pick<SqlSessions, 'connector' | 'superuserKeywords' | 'checkpoint'>
-  readonly backlog: { releaseKeptWal(isObsolete: (name: string) => boolean): Promise<void> }
+  readonly backlog: { releaseKeptWal(isObsolete: (name: string) => boolean, isDiskFull: boolean): Promise<void> }
 }
 
 /** The highest assumed rate of WAL. The next check of the disk comes before WAL at this rate could use up the free space. */
@@ -186,7 +186,10 @@ export class WalKeeper implements GivenUpSlots {
     const facts = this.#lastFacts
     if (this.#hasArchiver) await setKeepsAllWal(this.#directory, false)
     else if (facts?.users.inRecovery && !host.isRepairing())
-      await this.#parts.backlog.releaseKeptWal((name) => isObsoleteSegment(name, facts))
+      await this.#parts.backlog.releaseKeptWal(
+        (name) => isObsoleteSegment(name, facts),
+        facts.disk.freeBytes < facts.disk.segmentBytes,
+      )
   }
 
   #reset(): void {

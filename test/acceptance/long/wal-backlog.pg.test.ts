@@ -9,6 +9,7 @@ import { clusterSettings } from '../../../src/cluster/settings/settings.ts'
 import { exists } from '../../../src/postgres/files.ts'
 import { processIds, titleOf } from '../../../src/postgres/processes/process-table.ts'
 import { readySegments } from '../../../src/postgres/wal/archive.ts'
+import { keepsAllWal, setKeepsAllWal } from '../../../src/postgres/wal/keep-all.ts'
 import type { TestMember } from '../../support/member.ts'
 import { follow, Herd, hasReplayed, until } from '../../support/pair.ts'
 import { leaveRoot } from '../../support/postgres.ts'
@@ -113,7 +114,7 @@ test('a standby recycles no WAL that it could neither archive nor copy as a prim
   const archive = join(old.root, 'archive')
   await mkdir(archive)
   await writeFile(join(old.root, 'archive.sh'), 'exit 1')
-  await writeFile(old.config().divergedWal.dir, 'no directory')
+  mock.method(old.backlog.copies, 'save', () => Promise.reject(new Error('no room')))
   const current = await herd.replicaOf(old, 'node-2')
   const commands = Object.entries(COMMANDS).map(([name, line]) => [name, line.replaceAll('ROOT', old.root)] as const)
   old.change({ parameters: { archive_mode: 'on', wal_keep_size: '16MB', ...Object.fromEntries(commands) } })
@@ -138,7 +139,6 @@ test('a standby recycles no WAL that it could neither archive nor copy as a prim
   await restartpoint()
   for (const name of backlog) assert.ok(await exists(join(wal, name)), `${name} is recycled`)
 
-  await rm(old.config().divergedWal.dir)
   const [first = ''] = backlog
   const { ino } = await stat(join(wal, first))
   const cluster = { view: EMPTY_VIEW, settings: clusterSettings({}, old.config().timing) }
@@ -159,6 +159,22 @@ test('a standby recycles no WAL that it could neither archive nor copy as a prim
   await until(async () => (await readdir(archive)).length === backlog.length, 'all is archived', LIMIT_MS)
   assert.deepEqual((await readdir(archive)).sort(), backlog)
   await until(async () => problem(old) === '', 'the report ends', LIMIT_MS)
+})
+
+test('a new agent resumes the copying of the WAL that a former primary keeps, and deletes no archived segment while there is room', async () => {
+  const { old, wal, backlog } = await crashedWithBacklog()
+  await setKeepsAllWal(wal, true)
+  const isReleased = async (): Promise<boolean> => {
+    await old.backlog.releaseKeptWal(() => true, false)
+    return !(await keepsAllWal(wal))
+  }
+  await until(isReleased, 'the WAL is no longer kept', LIMIT_MS)
+  const system = await old.dataDirectory.systemIdentifier(never)
+  assert.deepEqual(await readySegments(join(old.config().divergedWal.dir, `unarchived-${system}`)), backlog)
+  const inWal = async () => (await readdir(wal)).filter((name) => backlog.includes(name)).sort()
+  assert.deepEqual(await inWal(), backlog)
+  await old.backlog.releaseKeptWal((name) => name === backlog[0], true)
+  assert.deepEqual(await inWal(), backlog.slice(1))
 })
 
 test('a crashed primary that has no leader to follow starts without waiting for its unarchived WAL to be saved, and still has that WAL when it is promoted', async () => {
