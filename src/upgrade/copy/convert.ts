@@ -72,7 +72,7 @@ export const InitdbFacts = s.lazy(() => {
 export const INITDB_FACTS_SQL = `SELECT json_build_object(
   'superuser', (SELECT rolname FROM pg_catalog.pg_roles WHERE oid = 10),
   'has_checksums', current_setting('data_checksums') = 'on',
-  'has_group_access', current_setting('data_directory_mode') = '0750',
+  'has_group_access', current_setting('data_directory_mode')::int = 750,
   'segment_megabytes', (SELECT bytes_per_wal_segment / 1048576 FROM pg_catalog.pg_control_init()),
   'encoding', pg_catalog.pg_encoding_to_char(encoding),
   'template0', to_json(pg_database.*))
