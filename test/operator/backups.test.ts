@@ -107,6 +107,7 @@ story('a deleted cluster comes back under its name from a Backup, and makes back
       postgresql: { parameters: { archive_timeout: '5s' } },
     },
   }
+  await run('kubectl delete pvc -l application=spilo,cluster-name=orders')
   await applyCluster('orders', { ...WITH_BACKUPS, clone: { backup: 'before-release' }, patroni })
   await note('orders', 'z')
   await statusSays('orders', 'backup.last', /F$/)

@@ -164,7 +164,7 @@ lab.step('status names a PgBouncer that stays down', async () => {
     await patiently('status names it', isNamed)
     appendFileSync(FIGURES, `status named the stopped PgBouncer after ${Math.ceil(performance.now() - since)} ms\n`)
     // Without credentials, the application's host is told only the kind of problem.
-    assert.match((await app().tryTo('matriarchctl status')).output, /PgBouncer\s+is\s+dead/)
+    assert.match((await app().tryTo('matriarchctl status')).output, /A\s+router\s+or\s+its\s+PgBouncer\s+has\s+failed/)
     await app().do('systemctl start pgbouncer')
   })
   await patiently('status no longer names it', async () => !(await isNamed()))

@@ -197,9 +197,28 @@ test('on a real kernel', { skip }, async (t) => {
     },
   )
 
+  await step('an agent that was killed and comes back as a replica disarms the watchdog that it left', async () => {
+    // The agent is frozen first, so that the restarted agent cannot be back before the failover.
+    await host.do(`kill -STOP ${AGENT}`)
+    await leads('n2')
+    await host.do(`kill -KILL ${AGENT}`)
+    await commit('after the failover', 'n2')
+    const hasIt = "SELECT count(*) = 1 FROM notes WHERE note = 'after the failover'"
+    await eventually('n1 has rejoined', async () => (await sql(hasIt))[0] === true)
+    assert.equal(await device('state'), 'inactive')
+    assert.match(host.console, /Disarming the watchdog \S+ which an earlier agent left armed/)
+  })
+
   await step(
-    'with fast failover the peer lease ends long before the watchdog would reset the host, and no standby is promoted beside the primary that still answers',
+    'with fast failover the watchdog resets the host only after the peer lease has ended, and no standby is promoted beside the primary that still answers',
     async () => {
+      await rest('PATCH', '/config', { ttl: 90 })
+      await eventually('n1 is asked to lead', async () => {
+        if ((await leader()) === 'n2') await rest('POST', '/switchover', { leader: 'n2', candidate: 'n1' })
+        return true
+      })
+      await leads('n1')
+      await isArmed()
       await deviceIs('active')
       const printed = host.console.length
       await freeze()
@@ -217,17 +236,7 @@ test('on a real kernel', { skip }, async (t) => {
       await host.do(`kill -CONT ${GUARDS}`)
       const postmaster = 'ps -o state= -p $(head -n 1 /var/lib/postgresql/15/n1/postmaster.pid)'
       await eventually('the guard has suspended PostgreSQL', async () => (await host.do(postmaster)) === 'T')
+      await isReset()
     },
   )
-
-  await step('an agent that was killed and comes back as a replica disarms the watchdog that it left', async () => {
-    // The agent is still frozen, so the restarted agent cannot be back before the failover.
-    await leads('n2')
-    await host.do(`kill -KILL ${AGENT}`)
-    await commit('after the failover', 'n2')
-    const hasIt = "SELECT count(*) = 1 FROM notes WHERE note = 'after the failover'"
-    await eventually('n1 has rejoined', async () => (await sql(hasIt))[0] === true)
-    assert.equal(await device('state'), 'inactive')
-    assert.match(host.console, /Disarming the watchdog \S+ which an earlier agent left armed/)
-  })
 })
