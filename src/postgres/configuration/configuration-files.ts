@@ -360,7 +360,7 @@ export class ConfigurationFiles {
     const forced = {
       ...this.state.forcedForSlots,
       ...(this.state.customBootstrap && { hba_file: null }),
-      ...((await this.#mustKeepAllWal()) && { [this.#walKeepParameter]: KEEP_ALL }),
+      ...((await this.#mustKeepAllWal(role)) && { [this.#walKeepParameter]: KEEP_ALL }),
     }
     const wanted = [...new Map([...withParameters(parameters, forced), ...(this.state.recovery ?? [])]).values()]
     const configured = parametersFrom(this.config(role).postgresql.parameters)
@@ -382,8 +382,9 @@ export class ConfigurationFiles {
     return walKeepParameter(majorNumber(this.majorVersion))
   }
 
-  async #mustKeepAllWal(): Promise<boolean> {
-    return Boolean(this.state.recovery) && (await keepsAllWal(walFolder(this.dataDir)))
+  /** A server that is promoted on a full disk needs its first checkpoint to remove WAL. */
+  async #mustKeepAllWal(role = this.#parts.server.role): Promise<boolean> {
+    return Boolean(this.state.recovery) && roleClass(role) !== 'primary' && (await keepsAllWal(walFolder(this.dataDir)))
   }
 
   /** Whether postgresql.conf still keeps all WAL for the sake of segments that have been saved since (keep-all.ts). */

@@ -177,7 +177,8 @@ export class WalKeeper implements GivenUpSlots {
     if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, host, hasArchivedWhatItCan)
     else if ((isWalLarge || disk.freeBytes < 2 * threshold.bytes) && server.state === 'running')
       this.#keepReserve(disk, reserved)
-    if (verdict?.needsCheckpoint) this.#checkpoint(disk, host.signal)
+    // While all WAL is kept, a restartpoint would remove nothing, and a full standby may reach no further one.
+    if (verdict?.needsCheckpoint && !keepsAll) this.#checkpoint(disk, host.signal)
     return disk.freeBytes
   }
 
@@ -190,6 +191,8 @@ export class WalKeeper implements GivenUpSlots {
         (name) => isObsoleteSegment(name, facts),
         facts.disk.freeBytes < facts.disk.segmentBytes,
       )
+    // The next cycle restores the configured `wal_keep_size`.
+    if (!(await keepsAllWal(this.#directory))) host.wake()
   }
 
   #reset(): void {
