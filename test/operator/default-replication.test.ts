@@ -49,18 +49,6 @@ behaviour(
   },
 )
 
-behaviour(
-  'a strict cluster that another member than the first has led wakes up as a single member, with all rows',
-  async () => {
-    await run(`annotate pg/shop ${SWITCHOVER_REQUEST}=${JSON.stringify({ from: await shop.settled(), to: 'shop-2' })}`)
-    await becomes('the leader', () => shop.settled(), 'shop-2')
-    await shop.change({ numberOfInstances: 0 })
-    await becomes('the pods', async () => String((await shop.pods()).length), '0')
-    await scaleTo(1, 'quorum')
-    assert.equal(await shop.ask('shop-0', 'SELECT count(*) FROM kept'), '4')
-  },
-)
-
 /** Runs `work` while Kubernetes creates no pod, and then lets the cluster heal. */
 async function withoutNewPods(work: () => Promise<void>): Promise<void> {
   await run('create quota no-pods --hard=pods=0')
@@ -85,5 +73,18 @@ behaviour('the status is Updating while a deleted replica is missing, and SyncFa
       assert.equal(await field('pg/shop', '.status.PostgresClusterStatus'), word)
     }
   })
-  assert.equal(await shop.ask(await shop.settled(), 'SELECT count(*) FROM kept'), '5')
+  assert.equal(await shop.ask(await shop.settled(), 'SELECT count(*) FROM kept'), '4')
 })
+
+behaviour(
+  'a strict cluster that another member than the first has led wakes up as a single member, with all rows',
+  async () => {
+    await scaleTo(3, 'quorum, strict')
+    await run(`annotate pg/shop ${SWITCHOVER_REQUEST}=${JSON.stringify({ from: await shop.settled(), to: 'shop-2' })}`)
+    await becomes('the leader', () => shop.settled(), 'shop-2')
+    await shop.change({ numberOfInstances: 0 })
+    await becomes('the pods', async () => String((await shop.pods()).length), '0')
+    await scaleTo(1, 'quorum')
+    assert.equal(await shop.ask('shop-0', 'SELECT count(*) FROM kept'), '6')
+  },
+)
