@@ -24,9 +24,11 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   [['installation:**/kernel'], { cpus: ALONE }],
   // On a busy machine the members answer each other late, and rightly warn of that.
   [['acceptance:**/long/quiet'], { cpus: ALONE, seconds: 120 }],
-  // The operator's pods and the Debian hosts share no network and no mount. On two CPUs, one test of each fits beside a test that runs a cluster.
-  [['operator:**'], { lane: 'pods', cpus: 0.75 }],
-  [['installation:**/long/**'], { cpus: 0.75 }],
+  // The operator's pods and the Debian hosts share no network and no mount. On two CPUs, one test of each fits beside two tests that run a cluster.
+  [['operator:**'], { lane: 'pods', cpus: 0.5 }],
+  [['installation:**/long/**'], { cpus: 0.6 }],
+  [['release:**/meanings'], { cpus: 1 }],
+  [['acceptance:**/long/**', 'release:**/long/**', 'upgrade:**/long/**', 'runbooks:**/long/**'], { cpus: 0.4 }],
   // These tests make network namespaces or mounts, or boot whole hosts.
   [
     [
@@ -108,7 +110,6 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   ],
   [['sim:**/fast-failover', 'sim:**/run', 'sim:**/drill'], { seconds: 100 }],
   [['acceptance:**/backups', 'release:**/rolling-upgrade'], { seconds: 240 }],
-  [['release:**/meanings'], { cpus: 1.5 }],
   [['runbooks:**/lost-data'], { seconds: 50 }],
   [['operator:**/chart'], { seconds: 1 }],
   [['*:test/kubernetes/**', '**/outages', '**/rejoin', '**/hostile-store'], { seconds: 240 }],
