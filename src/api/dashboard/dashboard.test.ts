@@ -9,7 +9,7 @@ import type { ClusterState } from '../../diagnostics/status/state.ts'
 import type { Insight, MemberReply } from '../../ports/insight.ts'
 import { ask } from '../testing/ask.ts'
 import { ManualClock } from '../testing/clocks.ts'
-import { fakeAgent, HEALTHY_KEYS, primarySeen, statusOf, viewOf } from '../testing/fake-agent.ts'
+import { fakeAgent, HEALTHY_KEYS, primarySeen, replicaSeen, statusOf, viewOf } from '../testing/fake-agent.ts'
 import { exchange, withServer } from '../testing/wire.ts'
 import { Dashboard } from './survey.ts'
 
@@ -269,6 +269,19 @@ describe('GET /dashboard/member', () => {
   }
   const waiting = (at: number, flushed: number, commitsWaitFor: 'disk' | 'standby' = 'disk') =>
     primarySeen({ at: at as Instant, primaryLsn: lsn(flushed), commitsWaitFor })
+
+  test('a standby that was not streaming a moment ago is asked again, and one that was is not', async () => {
+    const told = async (...observations: ReturnType<typeof replicaSeen>[]): Promise<unknown> => {
+      const agent = agentWith({})
+      agent.look = async () => ({ kind: 'observed', observation: observations.shift() ?? assert.fail() })
+      const document = parseJson((await ask('GET /dashboard/member', undefined, { agent })).body)
+      return isObject(document) && [document['replication_state'], observations.length]
+    }
+    const connecting = replicaSeen({ walReceiver: null })
+    assert.deepEqual(await told(connecting, replicaSeen()), ['streaming', 0])
+    assert.deepEqual(await told(connecting, connecting), [undefined, 0])
+    assert.deepEqual(await told(replicaSeen(), connecting), ['streaming', 1])
+  })
 
   test('a server that refuses the query just before its start ends is reported as starting, not as silent', async () => {
     const agent = agentWith({})
