@@ -44,11 +44,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     { lane: 'machine', cpus: 0.8 },
   ],
   // These tests take about ten seconds. With the usual estimate for unit tests, one of them would start late and delay the end of the run.
-  [
-    ['unit:**/lease-guard', 'unit:**/restore-command/wrapper', 'unit:**/init/standby', 'unit:**/hostile-keys'],
-    { seconds: 10 },
-  ],
-  [['sim:**/ordinary/*'], { seconds: 20, cpus: COMPUTING }],
+  [['unit:**/lease-guard', 'unit:**/restore-command/wrapper'], { seconds: 10 }],
   // These tests are short, but their names or folders match the rows of long ones below.
   [
     [
@@ -133,7 +129,8 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
       'sim:**/needs/**',
       'sim:**/preview',
       'sim:**/short-timeout',
-      'interruptions:**',
+      'slow-unit:**/interrupted-data-changes',
+      'slow-unit:**/certificates',
       'tools:**/init',
       '**/real.pg',
       'catalogue:**',
@@ -157,7 +154,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   ],
   [['static:test/**', 'unit:**', ...SHORT_SIMULATIONS.map((file) => `sim:${file}`)], { seconds: 2, cpus: 0.5 }],
   [['tools:**'], { seconds: 2, cpus: 0.65 }],
-  [['static:*', 'sim:**', 'model:**', 'interruptions:**'], { seconds: 20, cpus: COMPUTING }],
+  [['static:*', 'sim:**', 'model:**', 'slow-unit:**'], { seconds: 20, cpus: COMPUTING }],
   [['site:**', 'packages:**', 'aws:**'], { seconds: 10, cpus: 1 }],
   [['**.pg', '**.etcd'], { seconds: 20, cpus: 0.65 }],
   // These tests build the project, or run three servers of a heavy DCS beside the cluster.

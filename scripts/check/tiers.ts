@@ -33,8 +33,16 @@ const NEWER_HOSTS: readonly Need[] = [...MACHINE, 'root', 'Debian 13 hosts', 'pa
 /** Most cases of these files need another program, so the files run only with `--servers`, where none of those cases skips. */
 const ONLY_WITH_TOOLS = ['src/agent/init/init', 'src/ctl/completion']
 
-/** These tests interrupt a change at each of its steps and check every outcome, which is too slow for the default tier. */
-const INTERRUPTIONS = ['src/agent/interrupted-data-changes', 'src/ctl/hosts/certificates']
+/** These tests need no server, but each takes five or more seconds of CPU, which is too slow for the default tier. */
+const SLOW_UNIT_TESTS = [
+  'src/agent/init/standby',
+  'src/agent/interrupted-data-changes',
+  'src/api/openapi',
+  'src/config/hostile-keys',
+  'src/ctl/bad-input',
+  'src/ctl/hosts/certificates',
+  'src/ctl/hosts/member',
+]
 
 /** Some cases of these files need root or another program. Those cases skip in the default tier, and the files run again with `--servers`. */
 export const WITH_TOOLS = [
@@ -66,7 +74,6 @@ export const WITH_TOOLS = [
 export const SHORT_SIMULATIONS = [
   'test/simulation/checks/checks',
   'test/simulation/engine/*',
-  'test/simulation/ordinary/*',
   'test/simulation/pg/**',
   'test/simulation/raft/linearizable',
   'test/simulation/regressions/deadlines',
@@ -104,7 +111,7 @@ export const TABLE: readonly Row[] = [
       'test/nodes/*',
       'test/security/**',
     ],
-    except: ['**.pg', '**.etcd', '**.consul', '**.kubernetes', '**.zookeeper', ...ONLY_WITH_TOOLS, ...INTERRUPTIONS],
+    except: ['**.pg', '**.etcd', '**.consul', '**.kubernetes', '**.zookeeper', ...ONLY_WITH_TOOLS, ...SLOW_UNIT_TESTS],
   },
   { suite: 'sim', tier: 'long', files: LONG_SIMULATIONS, except: ['**.pg'] },
   { suite: 'sim', tier: 'default', files: SHORT_SIMULATIONS, except: ['**.pg'] },
@@ -120,7 +127,7 @@ export const TABLE: readonly Row[] = [
   { suite: 'model', tier: 'servers', files: ['test/model/*'], needs: ['tools'] },
   { suite: 'model', tier: 'long', files: ['test/model/long/**'], needs: ['tools'] },
   { suite: 'raft', tier: 'servers', files: ['test/acceptance/outages'], needs: MACHINE, dcs: 'raft' },
-  { suite: 'interruptions', tier: 'servers', files: INTERRUPTIONS },
+  { suite: 'slow-unit', tier: 'servers', files: SLOW_UNIT_TESTS },
   {
     suite: 'tools',
     tier: 'servers',
