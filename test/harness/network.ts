@@ -3,6 +3,7 @@ import { DelayLine } from './delay-line.ts'
 import type { Host } from './host.ts'
 import { signalHost } from './host-processes.ts'
 import { command } from './shell.ts'
+import { sleep } from './wait.ts'
 
 /** The last octets of the hosts' addresses. */
 const ADDRESSES = Array.from({ length: 200 }, (_, i) => 11 + i)
@@ -188,7 +189,10 @@ export class Network {
           drops.filter(({ to }) => to === name),
           (from) => this.#host(from).address,
         )
-        await command(['nsenter', `--net=/run/netns/${namespace}`, 'nft', '-f', '-'], script)
+        const apply = (): Promise<string> =>
+          command(['nsenter', `--net=/run/netns/${namespace}`, 'nft', '-f', '-'], script)
+        // A host that loses power just now takes nft along, because that runs in its namespace.
+        await apply().catch(() => sleep(500).then(apply))
       }
     })
     this.#filtering = next.catch(() => {})
