@@ -8,7 +8,7 @@ import { elapsedMs } from '../../cluster/time.ts'
 import { readGroup } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { callMember, documentOf, hasStatus, textOf } from '../members/calls.ts'
+import { callMember, documentOf, hasStatus, reportFailure, textOf } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
 import { sleep } from '../poll.ts'
 import type { MemberAnswer, Session } from '../session.ts'
@@ -76,6 +76,22 @@ export async function awaitBackup(session: Session, target: Target): Promise<voi
   } finally {
     display.clear()
   }
+}
+
+/**
+ * A restore needs a new backup, because those that ended after its recovery target contain data that the cluster no longer has.
+ * @param wasRequested an interrupted run has asked for it. Otherwise a backup that is under way may be of the replaced data
+ */
+export async function backUpRestoredData(session: Session, leader: Target, wasRequested: boolean): Promise<void> {
+  const answer = await requestWork(session, leader, 'incremental')
+  if (hasStatus(answer, 202) || (wasRequested && (await isBackingUp(session, leader))))
+    session.terminal.write(`${leader.name} makes a backup of the restored data\n`)
+  else reportFailure(session, 'backup of the restored data: matriarchctl backups --make incremental does it', answer)
+}
+
+async function isBackingUp(session: Session, member: Target): Promise<boolean> {
+  const report = await backupReport(session, member)
+  return typeof report !== 'string' && report.running !== null && report.running.work !== 'test'
 }
 
 const LISTING_POLL_MS = 2000

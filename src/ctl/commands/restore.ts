@@ -41,7 +41,7 @@ import {
   TIMELINE_OPTION,
   untilText,
 } from '../backups/restoring.ts'
-import { requestWork } from '../backups/work.ts'
+import { backUpRestoredData } from '../backups/work.ts'
 import { defineCommand, flag, required, text } from '../cli/command.ts'
 import { requireSecrets } from '../configuration/unread-secrets.ts'
 import { readGroup, readOwnGroup } from '../dcs/reading.ts'
@@ -263,8 +263,8 @@ async function resumeAndAwaitReplicas(
   { state, suspends }: { readonly state: string; readonly suspends: boolean },
 ): Promise<void> {
   await rm(`${restoreStagingDir(own.dataDir)}.log`, { force: true })
-  if (target.group.settings.backup) await backUp(session, target)
   const marker = await readRestoreMarker(own.dataDir)
+  if (target.group.settings.backup) await backUpRestoredData(session, target, marker?.hasResumed === true)
   // Replicas that Patroni or an older agent runs could rewind wrongly after a PITR, so they get a new copy. This is done even if the cluster is not
   // paused: if the DBA has ended the pause of a failed run, such a replica may already have rewound.
   const copied = marker?.hasResumed ? [] : await copyOlderReplicas(session, await readOwnGroup(session, cluster))
@@ -364,11 +364,4 @@ async function awaitLock(session: Session, cluster: string, target: Target): Pro
     return lockOwner(view) === name && data?.role === 'primary' && data.state === 'running' && isCurrent
   })
   if (!isLeader) throw new CtlError(`${name} did not become the leader again`)
-}
-
-/** A new backup is needed, because those that ended after the recovery target contain data that the cluster no longer has. */
-async function backUp(session: Session, leader: Target): Promise<void> {
-  const answer = await requestWork(session, leader, 'incremental')
-  if (hasStatus(answer, 202)) session.terminal.write(`${leader.name} makes a backup of the restored data\n`)
-  else reportFailure(session, 'backup of the restored data: matriarchctl backups --make incremental does it', answer)
 }
