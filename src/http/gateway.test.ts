@@ -24,8 +24,9 @@ test('if a request is repeated because a keep-alive connection broke, its answer
   assert.deepEqual([answer.kind, answer.mayHaveApplied], ['answer', true])
 })
 
-test('if the caller cancels a call during a retry, the outcome still gives the error of the previous attempt', async () => {
+test('if the caller cancels a call during a retry, the outcome and the log give only the error of the previous attempt', async () => {
   const caller = new AbortController()
+  const warnings: string[] = []
   const reasons = ['self-signed certificate', 'cancelled']
   const request = async (): Promise<object> => {
     if (reasons.length === 1) caller.abort()
@@ -36,7 +37,7 @@ test('if the caller cancels a call during a retry, the outcome still gives the e
     {
       clock: { now: () => 0, sleep: async () => {} } as unknown as Clock,
       random: { next: () => 0 },
-      log: { debug() {}, info() {}, warning() {}, error() {}, critical() {} },
+      log: { debug() {}, info() {}, warning: (text) => void warnings.push(text), error() {}, critical() {} },
       timing: () => ({ ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }),
     },
   )
@@ -46,4 +47,5 @@ test('if the caller cancels a call during a retry, the outcome still gives the e
     reason: 'https://127.0.0.1:1: self-signed certificate',
     mayHaveApplied: true,
   })
+  assert.deepEqual(warnings, ['Request to server https://127.0.0.1:1 failed: self-signed certificate'])
 })

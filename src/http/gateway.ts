@@ -200,7 +200,10 @@ export class Gateway {
       if (response.kind === 'failed') {
         mayHaveApplied ||= response.sent
         if (response.stale && timeLeftMs(clock, limits) > 0) continue
-        return this.#logFailure(endpoint, response.reason, { mayHaveApplied, retryAfterMs: 0 })
+        const more = { mayHaveApplied, retryAfterMs: 0 }
+        return isCancelled(clock, limits)
+          ? { kind: 'unreachable', reason: `${endpoint}: ${response.reason}`, ...more }
+          : this.#logFailure(endpoint, response.reason, more)
       }
       const { status, headers, body } = response
       const outcome = meaning(response)
