@@ -31,11 +31,8 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   const size = status.holdsLock && status.state === 'running' ? control.insight.dataSize?.() : null
   let query = await observations.recent(status, QUERY_LIMIT_MS)
   // The shared observation can be a second old. After a change of primary, `status` would warn of a standby that streams again by now.
-  if (
-    query.kind === 'observed' &&
-    query.observation.inRecovery &&
-    query.observation.walReceiver?.status !== 'streaming'
-  )
+  const shared = takeMemberSnapshot(status, query)
+  if (shared.observation?.inRecovery && shared.replicationState !== 'streaming')
     query = await observations.fresh(control.status())
   let stuck = checkForStuckCommits(call, query)
   // A commit is waiting, and only a second query can tell whether it is stuck.
