@@ -217,6 +217,14 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
+  leaderRule('the other members cannot connect to the leader', ({ name, report }) =>
+    hasStall(report, 'unreachable')
+      ? say(
+          'not-known',
+          `${name} leads. Other members cannot connect to its PostgreSQL, so clients may be cut off too.`,
+        )
+      : null,
+  ),
   leaderRule('the leader has no connection slot for clients', ({ name, report }) =>
     hasStall(report, 'connections_full')
       ? say('writable', `${name} leads. Only open sessions can write: new connections fail with "too many clients".`)
