@@ -144,7 +144,7 @@ export const WAITS = {
   'head start': {
     stage: 'election',
     waitsFor:
-      'a member with the same WAL that has the libraries, collation versions or logical slots; a silent standby that has published more WAL, in asynchronous mode; or any other member, if its own last promotion failed',
+      'a member with the same WAL that has the libraries, collation versions or logical slots, or that is synchronous while this one is tagged nosync; a silent standby that has published more WAL, in asynchronous mode; or any other member, if its own last promotion failed',
     since: 'the lock is free, or two members with the same WAL have both waited for absent or silent members',
     limit: [3000],
     afterwards: 'it takes the leader lock itself',

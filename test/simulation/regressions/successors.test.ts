@@ -200,3 +200,16 @@ test('in a pause the candidate of a switchover does not take over without the co
         false,
       )
 })
+
+test('with the same WAL, the synchronous standby takes over from a lost primary, and not the member tagged nosync', async () => {
+  for (const seed of [1, 2, 3, 4, 5, 6])
+    await assertClean(`nosync ${seed}`, ['a', 'b', 'c'], async (stage) => {
+      const { leader, standbys, world } = stage
+      const [voter = assert.fail(), far = assert.fail()] = standbys
+      far.tags = { nosync: true }
+      await stage.run(20_000)
+      crashHost(world, leader)
+      await stage.until('a standby has the lock', () => standbys.some(({ name }) => name === stage.holder))
+      stage.expect(stage.holder === voter.name, 'the synchronous standby leads')
+    })
+})

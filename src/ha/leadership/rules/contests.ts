@@ -3,7 +3,7 @@
 
 import type { OwnFacts, RaceFacts } from '../facts/facts.ts'
 import { bestCopy, betterCopyStarts, catchUpFirst } from './best-copy.ts'
-import { fitMembersGoFirst, silentCopyGoesFirst, slotsGoFirst } from './head-start.ts'
+import { fitMembersGoFirst, silentCopyGoesFirst, slotsGoFirst, synchronousStandbysGoFirst } from './head-start.ts'
 import { outdatedDcs, outdatedRequest, unconfirmedSyncKey } from './outdated-dcs.ts'
 import {
   awaitFailsafeConsentEnd,
@@ -70,6 +70,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     silentCopyGoesFirst,
     fitMembersGoFirst,
     slotsGoFirst,
+    synchronousStandbysGoFirst,
   ],
   'ordered-to-me': [outdatedRequest, awaitConsentEndOnFailover, ...OLD_PRIMARY_RULES, noSecondPrimary],
   'ordered-to-another': [

@@ -11,7 +11,8 @@ import {
   slotShortfall,
   slotShortfallText,
 } from '../../../cluster/keys/logical-slots.ts'
-import { failoverPriority, isNofailover } from '../../../cluster/keys/tags.ts'
+import { isSyncLeader, isSyncMember } from '../../../cluster/keys/sync-state.ts'
+import { failoverPriority, isNofailover, isNosync } from '../../../cluster/keys/tags.ts'
 import { type ClusterView, memberNamed } from '../../../cluster/keys/view.ts'
 import { defectsAsLeader, takeoverDefectsText } from '../../../cluster/reports/fitness.ts'
 import { waitLimitMs } from '../../../cluster/reports/waits.ts'
@@ -132,5 +133,22 @@ export const slotsGoFirst: RaceRule = {
       memberNamed(view, rival)?.data.logicalSlots != null &&
       shortfallOf(view, required, rival).missing.length < own.missing.length
     return headStart(facts, isBetter, { lack: slotShortfallText(own), merit: 'more slots' })
+  },
+}
+
+export const synchronousStandbysGoFirst: RaceRule = {
+  name: 'a member tagged nosync gives a synchronous standby with the same WAL a head start',
+  // In a converted cluster, the standbys of a distant leader all tag themselves `nosync`.
+  prevents: 'A distant standby takes over beside a near one, so that commits have one copy and no failover follows.',
+  judge(facts) {
+    const { view, name, tags } = facts
+    if (!isSyncActive(facts) || !isNosync(tags) || isSyncMember(view.sync, name)) return null
+    const missingSlots = (one: string): number =>
+      shortfallOf(view, requiredSlots(view.status.logicalSlots), one).missing.length
+    const isBetter = (rival: string): boolean =>
+      !isSyncLeader(view.sync, rival) &&
+      defectsAsLeader(view, rival).length <= defectsAsLeader(view, name).length &&
+      missingSlots(rival) <= missingSlots(name)
+    return headStart(facts, isBetter, { lack: 'has the tag nosync', merit: 'confirms commits' })
   },
 }

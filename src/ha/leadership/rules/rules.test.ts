@@ -128,6 +128,11 @@ const ONLY_C_HAS_SLOT = {
   'members/c': { api_url: 'http://c:8008/', logical_slots: { cdc: 'ready' } },
 }
 const LACKS_CITEXT = { problems: [{ code: 'library_missing', text: 'citext' }] }
+const A_IS_NOSYNC = {
+  config: { synchronous_mode: 'quorum' },
+  keys: { sync: { leader: 'b', sync_standby: 'c', quorum: 0 } },
+  facts: { tags: { nosync: true } },
+}
 const A_IS_UNFIT = { 'members/a': { api_url: 'http://a:8008/', ...LACKS_CITEXT } }
 const B_HAS_PEER_LEASE = { 'members/b': { api_url: 'http://b:8008/', role: 'primary', fast_failover: { armed: true } } }
 const ON_TIMELINE_2 = { lsn: walEnd(1000), timeline: timeline(2), timelineSwitches: null }
@@ -290,6 +295,10 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     decides: { keys: A_IS_UNFIT },
     silent: { keys: A_IS_UNFIT, b: { lsn: walEnd(999) }, c: { lsn: walEnd(999) } },
   },
+  'a member tagged nosync gives a synchronous standby with the same WAL a head start': {
+    decides: A_IS_NOSYNC,
+    silent: { ...A_IS_NOSYNC, c: { lsn: walEnd(999) } },
+  },
   'in asynchronous mode a silent standby that has published more WAL gets a head start': {
     decides: { keys: cAhead(), c: null },
     silent: { keys: cAhead({ xlog_location: 1000 }), c: null },
@@ -321,6 +330,18 @@ test('a member without the logical slots leads when the head start is over, or i
     { c: { watchdogFailed: true } },
   ]
   for (const other of others) assert.equal(deciding(situation({ keys: ONLY_C_HAS_SLOT, ...other })), null)
+})
+
+test('a member tagged nosync leads after the head start, or at once if it has the higher priority, is fitter or alone has the logical slots', () => {
+  const { keys, facts } = A_IS_NOSYNC
+  const { 'members/a': without, 'members/c': withSlot, ...slots } = ONLY_C_HAS_SLOT
+  const others: readonly Situation[] = [
+    { facts: { ...facts, freeSince: (NOW - 3000) as Instant } },
+    { facts: { tags: { nosync: true, failover_priority: 2 } } },
+    { keys: { ...keys, 'members/c': { ...withSlot, ...LACKS_CITEXT } } },
+    { keys: { ...keys, ...slots, 'members/a': withSlot, 'members/c': without } },
+  ]
+  for (const other of others) assert.equal(deciding(situation({ ...A_IS_NOSYNC, ...other })), null)
 })
 
 test('an unfit member leads once the head start of the fit members is over or none of them can lead, and a fit member does not wait for an unfit one that has the logical slots', () => {
