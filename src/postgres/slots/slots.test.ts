@@ -482,3 +482,17 @@ test('a former primary publishes the logical slots that consumers had created on
   unmanaged.trackUse([], null, situation({ leader: 'node-2', records: { l: record({ gap: MISSING }) } }), seen(true))
   assert.deepEqual(unmanaged.leftBehind, {})
 })
+
+test('a pause does not restart the time for which a slot that fills the disk has been unused, but a use in the pause does', () => {
+  const expiredAfterPause = (isUsedInPause: boolean): readonly string[] => {
+    const unmanaged = new UnmanagedSlots()
+    const seen = (minute: number, active = false) =>
+      ({ at: minute * 60_000, inRecovery: false, slots: [{ ...logical('l'), active }] }) as unknown as Observation
+    unmanaged.trackUse(['l'], 'l', situation(), seen(0))
+    unmanaged.trackUse([], 'l', situation({ dynamic: { pause: true } }), seen(40, isUsedInPause))
+    assert.deepEqual(unmanaged.expired, [])
+    unmanaged.trackUse(['l'], 'l', situation(), seen(42))
+    return unmanaged.expired
+  }
+  assert.deepEqual([false, true].map(expiredAfterPause), [['l'], []])
+})

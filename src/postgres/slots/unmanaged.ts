@@ -81,14 +81,19 @@ export class UnmanagedSlots {
     seen: Observation,
   ): void {
     this.#isPrimary = !seen.inRecovery
+    // In a pause the plan names no slot, but the time without use runs on.
+    const tracked = seen.slots.filter(
+      ({ name }) => kept.includes(name) || (settings.paused && this.#isPrimary && this.#lastUses.has(name)),
+    )
     // A primary forgets a slot that it no longer keeps. A former primary remembers it for `leftBehind` until the DCS has a record of it, or the DBA
     // has accepted its gap (`isGapAcknowledged`). A member of a standby cluster forgets it at once.
     for (const [name, { position }] of this.#lastUses) {
       const isKnownToDcs =
         entryForSlot(view.status.logicalSlots, name) !== undefined || isGapAcknowledged(settings, name, position)
-      if (seen.inRecovery ? isKnownToDcs || settings.standbyCluster : !kept.includes(name)) this.#lastUses.delete(name)
+      const isTracked = tracked.some((slot) => slot.name === name)
+      if (seen.inRecovery ? isKnownToDcs || settings.standbyCluster : !isTracked) this.#lastUses.delete(name)
     }
-    for (const { name, active, confirmedFlushLsn } of seen.slots.filter((slot) => kept.includes(slot.name))) {
+    for (const { name, active, confirmedFlushLsn } of tracked) {
       const position = confirmedFlushLsn ?? ZERO_LSN
       if (active || this.#lastUses.get(name)?.position !== position) this.#lastUses.set(name, { position, at: seen.at })
     }
