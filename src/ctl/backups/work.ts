@@ -3,12 +3,14 @@
 import { isLocked, lockOwner } from '../../cluster/keys/view.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
+import { parseEpochMs } from '../../cluster/text/timestamp.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { readGroup } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { callMember, documentOf, hasStatus, reportFailure, textOf } from '../members/calls.ts'
+import { statusOf } from '../members/live-status.ts'
 import { leaderFirst } from '../members/roles.ts'
 import { sleep } from '../poll.ts'
 import type { MemberAnswer, Session } from '../session.ts'
@@ -78,20 +80,20 @@ export async function awaitBackup(session: Session, target: Target): Promise<voi
   }
 }
 
-/**
- * A restore needs a new backup, because those that ended after its recovery target contain data that the cluster no longer has.
- * @param wasRequested an interrupted run has asked for it. Otherwise a backup that is under way may be of the replaced data
- */
-export async function backUpRestoredData(session: Session, leader: Target, wasRequested: boolean): Promise<void> {
+/** A restore needs a new backup, because those that ended after its recovery target contain data that the cluster no longer has. */
+export async function backUpRestoredData(session: Session, leader: Target): Promise<void> {
   const answer = await requestWork(session, leader, 'incremental')
-  if (hasStatus(answer, 202) || (wasRequested && (await isBackingUp(session, leader))))
+  if (hasStatus(answer, 202) || (await isBackingUpPresentData(session, leader)))
     session.terminal.write(`${leader.name} makes a backup of the restored data\n`)
   else reportFailure(session, 'backup of the restored data: matriarchctl backups --make incremental does it', answer)
 }
 
-async function isBackingUp(session: Session, member: Target): Promise<boolean> {
-  const report = await backupReport(session, member)
-  return typeof report !== 'string' && report.running !== null && report.running.work !== 'test'
+/** An interrupted restore may have begun the backup. One that is older than the server's start may be of the replaced data. */
+async function isBackingUpPresentData(session: Session, member: Target): Promise<boolean> {
+  const [report, status] = await Promise.all([backupReport(session, member), statusOf(session, member)])
+  if (typeof report === 'string' || report.running === null || report.running.work === 'test') return false
+  const serverStartMs = parseEpochMs(status?.postmaster_start_time ?? '')
+  return serverStartMs !== null && (parseEpochMs(report.running.since) ?? 0) > serverStartMs
 }
 
 const LISTING_POLL_MS = 2000

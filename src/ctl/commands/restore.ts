@@ -263,8 +263,8 @@ async function resumeAndAwaitReplicas(
   { state, suspends }: { readonly state: string; readonly suspends: boolean },
 ): Promise<void> {
   await rm(`${restoreStagingDir(own.dataDir)}.log`, { force: true })
+  if (target.group.settings.backup) await backUpRestoredData(session, target)
   const marker = await readRestoreMarker(own.dataDir)
-  if (target.group.settings.backup) await backUpRestoredData(session, target, marker?.hasResumed === true)
   // Replicas that Patroni or an older agent runs could rewind wrongly after a PITR, so they get a new copy. This is done even if the cluster is not
   // paused: if the DBA has ended the pause of a failed run, such a replica may already have rewound.
   const copied = marker?.hasResumed ? [] : await copyOlderReplicas(session, await readOwnGroup(session, cluster))

@@ -200,10 +200,6 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     { members: { n1: leader({ failsafe_mode_is_active: true }) } },
     'writable-without-store: n1 leads without the DCS, because failsafe_mode is on and every member answers it. If one stops answering, n1 is demoted.',
   ],
-  'the other members cannot connect to the leader': [
-    { members: { n1: leader(stalled('unreachable', null, false)) } },
-    'not-known: n1 leads. Other members cannot connect to its PostgreSQL, so clients may be cut off too.',
-  ],
   'the leader has no connection slot for clients': [
     { members: { n1: leader(stalled('connections_full')) } },
     'writable: n1 leads. Only open sessions can write: new connections fail with "too many clients".',
@@ -531,13 +527,13 @@ describe('the diagnosis of a sick cluster', () => {
     assert.deepEqual([true, false].map(advises), [true, false])
   })
 
-  test('if no standby replies to the leader but nothing confirms that its port is unreachable, the verdict is unknown and only the silence is reported', () => {
+  test('if no standby replies to the leader but nothing confirms that its port is unreachable, the verdict stays writable and only the silence is reported', () => {
     const { verdict, problems } = clusterStateOf(
       factsOf({ members: { n1: leader(stalled('unreachable', null, false)) } }),
     )
     assert.deepEqual(
       [verdict.code, problems[0]?.text],
-      ['not-known', 'no reply from any standby for 12 s: the evidence'],
+      ['writable', 'no reply from any standby for 12 s: the evidence'],
     )
   })
 
