@@ -483,16 +483,19 @@ test('a former primary publishes the logical slots that consumers had created on
   assert.deepEqual(unmanaged.leftBehind, {})
 })
 
-test('a pause does not restart the time for which a slot that fills the disk has been unused, but a use in the pause does', () => {
-  const expiredAfterPause = (isUsedInPause: boolean): readonly string[] => {
-    const unmanaged = new UnmanagedSlots()
+test('after a pause, a slot that fills the disk expires at once only if it was abandoned before, and not used since', () => {
+  const expiredAfterPause = (pausedAtMinute: number, isUsedInPause: boolean): readonly string[] => {
+    const [unmanaged, paused] = [new UnmanagedSlots(), situation({ dynamic: { pause: true } })]
     const seen = (minute: number, active = false) =>
       ({ at: minute * 60_000, inRecovery: false, slots: [{ ...logical('l'), active }] }) as unknown as Observation
     unmanaged.trackUse(['l'], 'l', situation(), seen(0))
-    unmanaged.trackUse([], 'l', situation({ dynamic: { pause: true } }), seen(40, isUsedInPause))
+    unmanaged.trackUse([], 'l', paused, seen(pausedAtMinute))
+    unmanaged.trackUse([], 'l', paused, seen(40, isUsedInPause))
     assert.deepEqual(unmanaged.expired, [])
     unmanaged.trackUse(['l'], 'l', situation(), seen(42))
     return unmanaged.expired
   }
-  assert.deepEqual([false, true].map(expiredAfterPause), [['l'], []])
+  assert.deepEqual(expiredAfterPause(35, false), ['l'])
+  assert.deepEqual(expiredAfterPause(35, true), [])
+  assert.deepEqual(expiredAfterPause(5, false), [])
 })

@@ -81,9 +81,11 @@ export class UnmanagedSlots {
     seen: Observation,
   ): void {
     this.#isPrimary = !seen.inRecovery
-    // In a pause the plan names no slot, but the time without use runs on.
+    const isAbandoned = (name: string): boolean =>
+      elapsedMs(this.#lastUses.get(name)?.at ?? seen.at, seen.at) >= unusedLimitMs(settings)
+    // In a pause the plan names no slot. A consumer that stops for the maintenance gets its time anew, but one that was gone before does not.
     const tracked = seen.slots.filter(
-      ({ name }) => kept.includes(name) || (settings.paused && this.#isPrimary && this.#lastUses.has(name)),
+      ({ name }) => kept.includes(name) || (settings.paused && this.#isPrimary && isAbandoned(name)),
     )
     // A primary forgets a slot that it no longer keeps. A former primary remembers it for `leftBehind` until the DCS has a record of it, or the DBA
     // has accepted its gap (`isGapAcknowledged`). A member of a standby cluster forgets it at once.
@@ -97,7 +99,6 @@ export class UnmanagedSlots {
       const position = confirmedFlushLsn ?? ZERO_LSN
       if (active || this.#lastUses.get(name)?.position !== position) this.#lastUses.set(name, { position, at: seen.at })
     }
-    const unusedMs = (name: string): number => elapsedMs(this.#lastUses.get(name)?.at ?? seen.at, seen.at)
     // A slot has a record if it has lost its entry, or if its drop has begun. One that was created after the gap is another slot.
     const isRecorded = ({ name, restartLsn }: SlotFact): boolean => {
       const record = entryForSlot(view.status.logicalSlots, name)
@@ -106,7 +107,7 @@ export class UnmanagedSlots {
     this.#expired = seen.slots
       .filter((slot) => kept.includes(slot.name) && (slot.name === crowding || isRecorded(slot)))
       .map(({ name }) => name)
-      .filter((name) => unusedMs(name) >= unusedLimitMs(settings))
+      .filter(isAbandoned)
   }
 }
 
