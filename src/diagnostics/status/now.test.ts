@@ -212,6 +212,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     { members: { n1: leader({ problems: [{ code: 'cannot_log_in', text: 'refused' }] }) } },
     'not-known: n1 leads. Open sessions can write, but a new login of its agent fails.',
   ],
+  'the other members cannot connect to the leader': [
+    { members: { n1: leader(stalled('unreachable', null, false)) } },
+    'writable: n1 leads. New clients may be cut off: other members cannot connect to its PostgreSQL.',
+  ],
   'the leader takes writes': [
     { keys: { history: [[3, 5, 'x', '2030-05-01T03:12:00+00:00', 'n1']] } },
     'writable: n1 leads, for 2 min.',

@@ -217,14 +217,6 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
-  leaderRule('the other members cannot connect to the leader', ({ name, report }) =>
-    hasStall(report, 'unreachable')
-      ? say(
-          'not-known',
-          `${name} leads. Other members cannot connect to its PostgreSQL, so clients may be cut off too.`,
-        )
-      : null,
-  ),
   leaderRule('the leader has no connection slot for clients', ({ name, report }) =>
     hasStall(report, 'connections_full')
       ? say('writable', `${name} leads. Only open sessions can write: new connections fail with "too many clients".`)
@@ -238,6 +230,12 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   leaderRule('the agent of the leader has only its old session', ({ name, report }) =>
     hasProblem(report, 'cannot_log_in')
       ? say('not-known', `${name} leads. Open sessions can write, but a new login of its agent fails.`)
+      : null,
+  ),
+  // The fault may be on the standby's side, and the operator and the playbooks stop at any other code.
+  leaderRule('the other members cannot connect to the leader', ({ name, report }, facts) =>
+    hasStall(report, 'unreachable') && answeringMembers(facts).length > 1
+      ? say('writable', `${name} leads. New clients may be cut off: other members cannot connect to its PostgreSQL.`)
       : null,
   ),
   leaderRule('the leader takes writes', ({ name }, { view, at }) => {
