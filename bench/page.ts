@@ -79,7 +79,7 @@ Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the 
   It archives and fetches WAL with pgBackRest too, one segment at a time. Its DCS is one etcd server on a host of its own, which is not lost with a member.
 - **‡ Without backups.** These runs had no WAL archive, and Patroni was in strict quorum mode like Matriarch. No cell has runs of both kinds.
 - **The clients and the checker** are those of [\`matriarchctl drill\`](../../docs/monitoring.md#failover-drill). A client at each member commits a row every 10 ms, and a figure is the longest time in which no member acknowledged one. Lost commits are acknowledged rows that the final primary lacks, summed over the runs.
-  An asynchronous primary goes on acknowledging commits in a partition. That shortens its figure, and those commits are lost.
+  An asynchronous primary goes on acknowledging commits in a partition. That shortens its figure. Such commits are lost unless they reach the successor through the archive, which this partition leaves within reach.
   A client that has one connection, or tries the hosts in turn, also waits for [its own deadlines](../../docs/failover-timing.md#clients).
 - **† Side by side.** Runs that mostly wait share the machine with other clusters that have faults at the same time, and their clients commit every 0.1 s. Such a figure can be longer than it would be alone, above all the time of a rejoin. In the other runs only one cluster at a time has a fault.
 - **Without fast failover**, the outage depends on when the fault falls between two renewals of the lock. That moment is random, so a few runs can differ by \`loop_wait\` (10 s).
