@@ -108,10 +108,12 @@ const FINDS = {
   tini() {
     tini()
   },
-  kubelets(options) {
+  iptables(options) {
+    bootstrap('command -v iptables || install_packages iptables', options)
+  },
+  kubelets() {
     // A missing cgroup v1 cannot be installed, so it is no error here, and the tests skip.
     if (!hasCgroupV1()) return
-    bootstrap('command -v iptables || install_packages iptables', options)
     const obstacle = whyNoNodes()
     if (obstacle !== null) throw new Error(obstacle)
     for (const fetch of [containerRuntime, pauseImage]) fetch()

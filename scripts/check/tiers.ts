@@ -194,7 +194,7 @@ export const TABLE: readonly Row[] = [
     suite: 'nodes',
     tier: 'long',
     files: ['test/nodes/long/*'],
-    needs: ['root', 'etcd', 'tools', 'Kubernetes', 'tini', 'package contents', 'kubelets'],
+    needs: ['root', 'etcd', 'tools', 'Kubernetes', 'tini', 'package contents', 'iptables', 'kubelets'],
   },
   { suite: 'patroni', tier: 'servers', files: ['test/patroni/migration'], needs: [...STACK, 'Patroni'], dcs: 'chosen' },
   {
@@ -273,7 +273,7 @@ export const TABLE: readonly Row[] = [
     suite: 'installation',
     tier: 'long',
     files: ['test/installation/long/defaults/*'],
-    needs: [...HOSTS, ...PODS, 'Patroni'],
+    needs: [...HOSTS, ...PODS, 'Patroni', 'iptables'],
   },
   {
     suite: 'installation',
