@@ -89,15 +89,15 @@ behaviour(
   'if one acknowledged row is lost, the script fails that step, exits with 1 and keeps its namespace',
   async () => {
     const outcome = inLab('--namespace', 'loses', '--skip', 'node')
-    const deleted = eventually('a row is deleted', async () => {
+    await eventually('a row is deleted', async () => {
       const id = /^acknowledged (\w+)$/m.exec(await run('logs -n loses writer'))?.[1]
       const primary = await run('get -n loses pg/orders -o=jsonpath={.status.currentPrimary}')
       return (
         (await new ManagedCluster(place.lab, 'orders').ask(primary, `DELETE FROM written WHERE id = '${id}'`)) ===
         'DELETE 1'
       )
-    })
-    const [{ status, output }] = await Promise.all([outcome, deleted.catch(String)])
+    }).catch(async (error: unknown) => assert.fail(`${String(error)}\n${(await outcome).output}`))
+    const { status, output } = await outcome
     // The script may have read the rows for the first time just before the deletion.
     assert.match(output, /(create|failover): FAILED: orders lacks 1 of \d+ acknowledged rows/)
     assert.equal(status, 1)
