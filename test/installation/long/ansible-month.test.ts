@@ -241,7 +241,7 @@ lab.step(
     assert.deepEqual(await distinct(sql(settings)), ['250|off'])
 
     const db4 = lab.host('db4')
-    await patiently('status has nothing to report', async () => (await db4.tryTo('matriarchctl status')).status === 0)
+    await patiently('status has nothing to report', () => db4.do('matriarchctl status'))
     assert.equal((await db4.do('matriarchctl raft status')).match(/:2380 +\|/g)?.length, 3)
     assert.doesNotMatch(await db4.do('matriarchctl show-config'), new RegExp(`synchronous_node_count: 2|${address}`))
     const targets = lab.servers.map((name) => `${hosts[name].ansible_host}:8008`)

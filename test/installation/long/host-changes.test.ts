@@ -123,5 +123,5 @@ step('the certificate authority is rotated without a restart of an agent or of P
 })
 
 step('after all these changes, matriarchctl status reports no problem and exits with 0', async () => {
-  await patiently('status exits with 0', async () => (await host(4).tryTo('matriarchctl status')).status === 0)
+  await patiently('status exits with 0', () => host(4).do('matriarchctl status'))
 })

@@ -71,11 +71,7 @@ async function assertReporting(lab: PlaybookLab): Promise<void> {
     const { output } = await leader.tryTo(`matriarchctl ${command}`)
     assert.doesNotMatch(output, /^\W*(warning|error|fail).*db4/im, output)
   }
-  await patiently('status is content', async () => {
-    const { status, output } = await leader.tryTo('matriarchctl status')
-    assert.equal(status, 0, output)
-    return true
-  })
+  await patiently('status is content', () => leader.do('matriarchctl status'))
 }
 
 /** The control node runs with -vvv and --diff. */
