@@ -13,13 +13,13 @@ after(() => rmSync(folder, { recursive: true, force: true }))
 /** `runJob` starts the test files of these two tiers in different ways, so some cases try both. */
 const TIERS = ['default', 'servers'] as const
 
-type Trial = Partial<Pick<Job, 'key' | 'tier'> & Pick<Setting, 'isStrict' | 'limitMs'>>
+type Trial = Partial<Pick<Job, 'key' | 'suite' | 'tier'> & Pick<Setting, 'isStrict' | 'limitMs'>>
 
 async function tried(
   work: Job['work'],
-  { key = 'src/x', isStrict = true, limitMs = 120_000, tier = 'default' }: Trial = {},
+  { key = 'src/x', isStrict = true, limitMs = 120_000, suite = 'x', tier = 'default' }: Trial = {},
 ) {
-  const job: Job = { suite: 'x', tier, key, name: key, work, needs: [], dcs: undefined, seconds: 1, cpus: 1 }
+  const job: Job = { suite, tier, key, name: key, work, needs: [], dcs: undefined, seconds: 1, cpus: 1 }
   const failures: string[] = []
   const onFailure = (text: string) => failures.push(text)
   const variables = { NODE_TEST_CONTEXT: undefined }
@@ -83,13 +83,14 @@ test('a command that exits with an error is reported as failed, with its exit co
   assert.deepEqual([counts.failed, failures], [1, 'exit code 3\nleft out'])
 })
 
-test('NODE_EXTRA_CA_CERTS is removed for a job of the default tier, and passed on to a job of the tier servers', async (t) => {
+test('NODE_EXTRA_CA_CERTS is passed on only to a job that builds or installs packages', async (t) => {
   const before = process.env
   process.env = { ...before, NODE_EXTRA_CA_CERTS: '/dev/null' }
   t.after(() => Object.assign(process, { env: before }))
   const work = { command: ['sh', '-c', 'echo "CAs: $NODE_EXTRA_CA_CERTS"'] }
   assert.deepEqual((await tried(work)).lines, ['CAs: '])
-  assert.deepEqual((await tried(work, { tier: 'servers' })).lines, ['CAs: /dev/null'])
+  assert.deepEqual((await tried(work, { tier: 'servers' })).lines, ['CAs: '])
+  assert.deepEqual((await tried(work, { suite: 'release' })).lines, ['CAs: /dev/null'])
 })
 
 test('a test file that hangs is killed at its time limit, and is reported as failed and unfinished', async () => {

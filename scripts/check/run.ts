@@ -11,6 +11,8 @@ import { type Case, MARK } from './reporter.ts'
 const REPORTER = fileURLToPath(new URL('reporter.js', import.meta.url))
 const SLOW_CASE_MS = 5000
 const LINES_KEPT = 50
+/** These suites build or install packages, and so may reach a registry. The others connect only to their own servers. */
+const DOWNLOADING_SUITES = ['installation', 'nodes', 'operator', 'packages', 'release']
 
 export interface Setting {
   readonly node: string
@@ -63,9 +65,8 @@ export async function runJob(job: Job, { node, variables, limitMs, isStrict, onF
       ? ['node', '--enable-source-maps', ...runner, `--test-reporter=${REPORTER}`, job.work.test]
       : job.work.command
   const TMPDIR = temporaryFolder()
-  // With NODE_EXTRA_CA_CERTS, each start of Node.js parses all CA certificates, which takes longer than many test files do. The default tier needs no
-  // extra CAs, because it connects only to its own servers.
-  const authorities = job.tier === 'default' && { NODE_EXTRA_CA_CERTS: undefined }
+  // With NODE_EXTRA_CA_CERTS, each start of Node.js parses all CA certificates, which triples its CPU time.
+  const authorities = !DOWNLOADING_SUITES.includes(job.suite) && { NODE_EXTRA_CA_CERTS: undefined }
   const env = { ...authorities, ...variables, TMPDIR, ...(!isTest && { NO_COLOR: '1' }) }
   const status = await run(program === 'node' ? node : program, args, env, limitMs, hear)
   const isFinished = status !== TOO_LONG && status !== INTERRUPTED
