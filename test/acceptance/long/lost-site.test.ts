@@ -143,9 +143,13 @@ told(
   'a restarted primary site that can neither log in to its partner nor reach the agents there says why it waits, and starts no PostgreSQL until partner_site is removed',
   async (sites) => {
     const { east, west } = sites
+    const primary = await east.healthy(LIMIT_MS)
     await lose(east)
     let mend = spoilPasswords(east, 'rewind')
-    await start(east)
+    // If the standby won the election, the former primary could need a rewind, for which it has no password.
+    await primary.start()
+    await east.writable(LIMIT_MS)
+    for (const member of east.members) if (member !== primary) await member.start()
     await east.healthy(LIMIT_MS)
     mend()
 
