@@ -100,7 +100,8 @@ export class PlaybookLab {
 
   /** Records the packages, the configuration and the processes of the inventory's hosts. */
   async snapshot(): Promise<unknown> {
-    const script = `find /etc /usr/share/keyrings /var/lib/dpkg/status -type f -printf '%p %T@\\n' | sort
+    // Output on two pipes would arrive in any order.
+    const script = `exec 2>&1; find /etc /usr/share/keyrings /var/lib/dpkg/status -type f -printf '%p %T@\\n' | sort
       ls /run/matriarch-ansible*; systemctl show -p MainPID matriarch matriarch-router pgbouncer; head -n 1 /var/lib/postgresql/*/*/postmaster.pid
       matriarchctl show-config; true`
     return [await this.onServers(script), await this.host('app1').do(script)]
