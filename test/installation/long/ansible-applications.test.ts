@@ -98,6 +98,8 @@ lab.step(
   async () => {
     writeFileSync(FIGURES, '')
     assert.match(await lab.host('db1').do('cat /etc/debian_version'), /^13\./)
+    // All hosts share one file system. On a small one, the agents would forecast a full disk from what the other hosts install.
+    await app().do('mount -o remount,size=200g /srv')
     const output = await lab.succeed(CLUSTER)
     assert.match(output, /^A tested backup is in \/srv\/backups/m)
     assert.match(
