@@ -1,6 +1,6 @@
 import { generateKeyPairSync, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { Agent, request } from 'node:https'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -187,7 +187,11 @@ export class Kubernetes {
       contexts: [{ name: 'test', context: { cluster: 'test', user: 'test' } }],
     }
     // Agents that run as another user must read the file. That is allowed only without controllers, when no object starts a process.
-    await writeFile(path, JSON.stringify(document), { mode: this.#options.controllers === undefined ? 0o644 : 0o600 })
+    const mode = this.#options.controllers === undefined ? 0o644 : 0o600
+    // Another kubectl may be reading the file, and would take an empty one to mean localhost:8080.
+    const fresh = `${path}.${randomBytes(6).toString('hex')}`
+    await writeFile(fresh, JSON.stringify(document), { mode })
+    await rename(fresh, path)
     return path
   }
 
