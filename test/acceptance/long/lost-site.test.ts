@@ -143,6 +143,8 @@ told(
   'a restarted primary site that can neither log in to its partner nor reach the agents there says why it waits, and starts no PostgreSQL until partner_site is removed',
   async (sites) => {
     const { east, west } = sites
+    await lose(east)
+    await start(east)
     const primary = await east.healthy(LIMIT_MS)
     await lose(east)
     let mend = spoilPasswords(east, 'rewind')
