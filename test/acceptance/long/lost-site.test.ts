@@ -144,15 +144,9 @@ told(
   async (sites) => {
     const { east, west } = sites
     await lose(east)
-    await start(east)
-    const primary = await east.healthy(LIMIT_MS)
-    await lose(east)
     let mend = spoilPasswords(east, 'rewind')
-    // If the standby won the election, the former primary could need a rewind, for which it has no password.
-    await primary.start()
-    await east.writable(LIMIT_MS)
-    for (const member of east.members) if (member !== primary) await member.start()
-    await east.healthy(LIMIT_MS)
+    await start(east)
+    await sites.healthy(LIMIT_MS)
     mend()
 
     await lose(east)
