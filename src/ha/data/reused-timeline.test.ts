@@ -65,21 +65,41 @@ for (const [when, one] of Object.entries(ORDINARY))
 for (const [when, one] of Object.entries(SUSPICIOUS))
   test(`the timeline number may be reused if ${when}`, () => assert.equal(suggestsReuse(one), true))
 
-test('a standby that suspects a reuse gets no upstream while the leader is silent, but does if the leader refuses the login for the comparison', async () => {
+const TTL_MS = 30_000
+
+/** A standby with an unproven sign of reuse, whose leader does not answer. */
+function suspecting() {
   const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 1 })
-  updateDivergence(s.ha.memory, {
-    reuse: {
-      timeline: timeline(1),
-      isProven: false,
-      leader: 'b',
-      until: later(s.ha.clock.now(), 30_000),
-    },
-  })
-  const upstreamAfterCycle = async () => {
-    await s.cycle()
-    return chooseUpstream({ ...s.ha, view: s.ha.memory.store.view ?? assert.fail(), settings: s.ha.memory.settings })
+  const until = later(s.ha.clock.now(), TTL_MS)
+  updateDivergence(s.ha.memory, { reuse: { timeline: timeline(1), isProven: false, leader: 'b', until } })
+  const outcome = () => {
+    const { store, settings } = s.ha.memory
+    return {
+      hasUpstream: chooseUpstream({ ...s.ha, view: store.view ?? assert.fail(), settings }) !== null,
+      warnings: s.log.filter((line) => line.includes('streams without that check')).length,
+    }
   }
-  assert.equal(await upstreamAfterCycle(), null)
+  return { s, outcome }
+}
+
+const WAITS = { hasUpstream: false, warnings: 0 }
+const STREAMS = { hasUpstream: true, warnings: 1 }
+
+test('a standby that suspects a reuse gets no upstream while the leader is silent, but does if the leader refuses the login for the comparison', async () => {
+  const { s, outcome } = suspecting()
+  await s.cycle()
+  assert.deepEqual(outcome(), WAITS)
   s.server.rewindSource = { kind: 'unreachable', reason: 'no pg_hba.conf entry', refused: true }
-  assert.equal((await upstreamAfterCycle())?.kind, 'member')
+  await s.cycle()
+  assert.deepEqual(outcome(), STREAMS)
+})
+
+test('a standby warns in the cycle in which it connects unchecked, also if the deadline passes during the comparison', async () => {
+  const { s, outcome } = suspecting()
+  s.ha.recovery.rewindSource = async () => {
+    s.nowMs += TTL_MS
+    return { kind: 'in-recovery' }
+  }
+  await s.cycle()
+  assert.deepEqual(outcome(), STREAMS)
 })

@@ -69,12 +69,10 @@ type Scope = Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'si
  */
 export async function watchForReuse(c: Scope, running: OwnTimeline | null, followsLeader = false): Promise<void> {
   const { view, memory, settings } = c
-  const member = leaderMember(view)
-  // The timelines of a standby cluster are begun elsewhere, and in a pause the DBA chooses the upstream.
-  if (!member || member.name === c.name || settings.standbyCluster || settings.paused) return
+  const leader = watchedLeader(c)
+  if (!leader) return
   const own = running ?? (await timelineOnDisk(c))
-  const leader = { name: member.name, role: member.data.role, timeline: member.data.timeline }
-  endWaitIfDue(c, leader)
+  endReuseWaitIfDue(c)
   const { reuse, clearedFor } = memory.divergence
   // A later timeline shows that this member has been promoted since the last sign.
   if (
@@ -88,15 +86,23 @@ export async function watchForReuse(c: Scope, running: OwnTimeline | null, follo
   const facts = { own, leader, followsLeader, reservedTimeline, reservedBy: last?.name ?? null, clearedFor }
   if (own.timeline <= 1 || !suggestsReuse(facts)) return
   c.log.warning(
-    `${member.name} may use the number of the local timeline ${own.timeline} for another history, so this member waits for a comparison of their WAL before it streams`,
+    `${leader.name} may use the number of the local timeline ${own.timeline} for another history, so this member waits for a comparison of their WAL before it streams`,
   )
   const until = later(c.clock.now(), settings.ttlMs)
   updateDivergence(memory, { reuse: { timeline: own.timeline, isProven: false, leader: leader.name, until } })
 }
 
-function endWaitIfDue({ memory, clock, log }: Scope, leader: ReuseFacts['leader']): void {
-  const { reuse } = memory.divergence
-  if (!reuse || reuse.isProven || reuse.until === null) return
+function watchedLeader({ name, view, settings }: Scope): ReuseFacts['leader'] | null {
+  const member = leaderMember(view)
+  // The timelines of a standby cluster are begun elsewhere, and in a pause the DBA chooses the upstream.
+  if (!member || member.name === name || settings.standbyCluster || settings.paused) return null
+  return { name: member.name, role: member.data.role, timeline: member.data.timeline }
+}
+
+export function endReuseWaitIfDue(c: Scope): void {
+  const { memory, clock, log } = c
+  const [{ reuse }, leader] = [memory.divergence, watchedLeader(c)]
+  if (!leader || !reuse || reuse.isProven || reuse.until === null) return
   // A leader that is on that timeline before its promotion cannot be compared yet, and may wait for this standby.
   const mayBeAwaited = leader.role === 'replica' && (leader.timeline ?? 0) >= reuse.timeline
   if (!mayBeAwaited && clock.now() < reuse.until) return

@@ -12,7 +12,7 @@ import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { requestComparison } from '../data/divergence.ts'
-import { type OwnTimeline, watchForReuse } from '../data/reused-timeline.ts'
+import { endReuseWaitIfDue, type OwnTimeline, watchForReuse } from '../data/reused-timeline.ts'
 import { isSyncActive } from '../leadership/facts/facts.ts'
 import { livingPrimary } from '../leadership/facts/free-lock.ts'
 import { observeServer, streamedTimeline } from '../local-server.ts'
@@ -88,6 +88,8 @@ async function reconcile(c: Follower, following: CycleResult, isBehindRemote: bo
   const repair = await repairDivergence(c, signsOfDivergence({ ...history, isChangingUpstream: change !== 'none' }))
   if (repair) return repair
   if ((chooseUpstream(c) === null) !== (upstream === null)) return null
+  // The wait for a comparison may have ended within this cycle, and its warning has to precede the connection.
+  if (upstream) endReuseWaitIfDue(c)
 
   const role = upstream?.kind === 'remote' && holdsLock(c) ? 'standby_leader' : 'replica'
   const isStuck = change === 'none' && upstream?.kind === 'member' && (await isStuckAtFork(c))
