@@ -28,7 +28,9 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   [['operator:**'], { lane: 'pods', cpus: 0.5 }],
   [['installation:**/long/**'], { cpus: 0.6 }],
   [['release:**/meanings'], { cpus: 1 }],
-  [['acceptance:**/long/**', 'release:**/long/**', 'upgrade:**/long/**', 'runbooks:**/long/**'], { cpus: 0.4 }],
+  [['acceptance:**/long/**', 'release:**/long/**', 'runbooks:**/long/**'], { cpus: 0.4 }],
+  // These tests seldom wait, because pg_upgrade and the copies of the data compute all the time.
+  [['upgrade:**/long/**'], { cpus: 0.9 }],
   // These tests make network namespaces or mounts, or boot whole hosts.
   [
     [
