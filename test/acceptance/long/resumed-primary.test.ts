@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
+import { DCS_RESTORE_MIN_MS } from '../../../src/ha/fast-failover/timing.ts'
 import { Cluster } from '../../harness/cluster.ts'
 import { armedPrimary } from '../../harness/fast-failover.ts'
 import { isStopped } from '../../harness/processes.ts'
@@ -9,7 +10,9 @@ import { assertNothingLost } from '../../support/looks.ts'
 import { story } from '../../support/story.ts'
 
 const LIMIT_MS = 90_000
-const TTL_MS = 30_000
+/** The guard kills a server that has been suspended for this long. */
+const TTL_MS = 60_000
+const RETRY_TIMEOUT_MS = 10_000
 
 let cluster: Cluster
 
@@ -19,7 +22,7 @@ before(async () => {
     store: 'raft',
     scope: 'resumed',
     members: ['n1', 'n2', 'n3'],
-    timing: { ttl: TTL_MS / 1000, loopWait: 10, retryTimeout: 10 },
+    timing: { ttl: TTL_MS / 1000, loopWait: 10, retryTimeout: RETRY_TIMEOUT_MS / 1000 },
     purpose: 'resumed',
     dcs: { synchronous_mode: 'quorum', fast_failover: true, fast_failover_timeout: 2 },
   })
@@ -29,7 +32,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 story(
-  'a restarted agent keeps its suspended primary for longer than ttl while a member does not answer, and then resumes it',
+  'a restarted agent keeps its suspended primary for longer than retry_timeout while a member does not answer, and then resumes it',
   () => cluster,
   async () => {
     const writer = await Writer.start(cluster, { everyMs: 50 })
@@ -39,8 +42,13 @@ story(
     slow.signalAgent('SIGSTOP')
     for (const member of [killed, primary]) member.signalAgent('SIGKILL')
     await until('PostgreSQL is suspended', LIMIT_MS, () => isStopped(postmaster))
+    await sleep(DCS_RESTORE_MIN_MS)
     await Promise.all([killed, primary].map((member) => member.agentEnd().then(() => member.start())))
-    await sleep(TTL_MS)
+    await until('the agent waits for the member', LIMIT_MS, () =>
+      primary.logSince().includes(`PostgreSQL stays suspended, and waits for ${slow.name}`),
+    )
+    await sleep(2 * RETRY_TIMEOUT_MS)
+    assert.ok(isStopped(postmaster))
     const since = performance.now()
     slow.signalAgent('SIGCONT')
     await until('commits resume', LIMIT_MS, () => writer.firstWrite(null, since))
