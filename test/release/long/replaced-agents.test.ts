@@ -32,7 +32,10 @@ async function start(scene: Scene): Promise<{ readonly leaders: readonly Member[
   }
   await scene.step('the start', async () => {
     await scene.lead(primary)
-    for (const member of [standby, cascading, delayed]) await member.start()
+    await standby.start()
+    // An upstream that is copied after its cascading standby lacks the WAL between the two copies.
+    await streamsFrom(standby, primary)
+    for (const member of [cascading, delayed]) await member.start()
     await scene.lead(remote)
     await streamsFrom(cascading, standby)
   })
