@@ -38,6 +38,7 @@ function agent(section: JsonObject, scope: string) {
     step: 1,
     follows: true,
     transactions: 0,
+    silent: [] as string[],
   }
   const keeper = new UpgradeKeeper({
     clock,
@@ -63,7 +64,14 @@ function agent(section: JsonObject, scope: string) {
     routers: {
       hold: async () => {
         done.push('hold')
-        return { routers: 1, held: 1, open: world.transactions, tookMs: 1, unheld: [] }
+        return {
+          routers: 1,
+          held: 1,
+          open: world.transactions,
+          tookMs: 1,
+          unheld: ['haproxy', ...world.silent],
+          silent: world.silent,
+        }
       },
       release: () => void done.push('release'),
     },
@@ -152,6 +160,18 @@ test('an open transaction keeps the old cluster from being closed to clients, un
     world.transactions = 1
     keeper.afterCycle()
     assert.equal((await keeper.applyRecord(signal)).ok, endsThem)
+    assert.deepEqual(done, endsThem ? ['hold', 'close'] : ['hold'])
+  }
+})
+
+test('a router that has not answered may have open transactions, so only a forced cutover closes the old cluster', async () => {
+  for (const endsThem of [false, true]) {
+    const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
+    world.record = { ...moveBegun(RECORD), patience: { waitMs: 1000, endsThem } }
+    world.silent = ['app1']
+    const { ok, text } = await keeper.applyRecord(signal)
+    assert.equal(ok, endsThem)
+    assert.match(text, endsThem ? /is closed/ : /app1 did not answer/)
     assert.deepEqual(done, endsThem ? ['hold', 'close'] : ['hold'])
   }
 })

@@ -6,7 +6,7 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { RequestAnswer } from '../../ports/request-answer.ts'
-import type { Routers } from '../../ports/routers.ts'
+import type { HoldReport, Routers } from '../../ports/routers.ts'
 import {
   closedSince,
   isOpen,
@@ -90,7 +90,7 @@ export class UpgradeKeeper {
   /** The cutover or rollback that is under way, and when this leader first saw it. */
   #moving: { readonly step: number; readonly since: Instant } | null = null
   /** The step for which the routers were asked to hold the clients, and how many transactions had not ended by then. */
-  #routerHold: { readonly step: number; readonly open: number } | null = null
+  #routerHold: { readonly step: number; readonly report: HoldReport } | null = null
   #slotsAdvancedAt: Instant | null = null
   #isAdvancingSlots = false
   #lastLogged = ''
@@ -358,11 +358,13 @@ export class UpgradeKeeper {
     signal: AbortSignal,
   ): Promise<string | null> {
     if (this.#routerHold?.step !== step) {
-      const { open } = await this.#parts.routers.hold('upgrade', patience.waitMs, signal)
-      this.#routerHold = { step, open }
+      this.#routerHold = { step, report: await this.#parts.routers.hold('upgrade', patience.waitMs, signal) }
     }
-    if (this.#routerHold.open === 0 || patience.endsThem) return null
-    return `transactions are still open (${this.#routerHold.open}). Try again, wait longer with --limit, or end them with --force`
+    if (patience.endsThem) return null
+    const { open, silent } = this.#routerHold.report
+    const advice = 'Try again, wait longer with --limit, or end them with --force'
+    if (open > 0) return `transactions are still open (${open}). ${advice}`
+    return silent.length > 0 ? `${silent.join(', ')} did not answer, so transactions may be open. ${advice}` : null
   }
 
   /**

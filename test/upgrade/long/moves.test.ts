@@ -45,6 +45,22 @@ told(
   },
 )
 
+told('a cutover is called off if a router does not answer, and its transactions can still commit', async (scene) => {
+  const router = scene.pooler.router ?? assert.fail()
+  const open = await Session.open(scene.pooler.address, LIMIT_MS)
+  await open.query('BEGIN; INSERT INTO tenants VALUES (3)')
+  router.signal('SIGSTOP')
+  try {
+    await ends(scene.newer.upgrade('switch', '--limit', '4'), 1, /Clients stay on orders: .*router-\d+ did not answer/)
+  } finally {
+    router.signal('SIGCONT')
+  }
+  await open.query('COMMIT', [], LIMIT_MS)
+  open.destroy()
+  await nothingIsLost(scene)
+  assert.deepEqual(scene.clients.errors, [])
+})
+
 told(
   'upgrade switch fails and names a router that cannot move its clients to the new cluster, and upgrade back then loses no row',
   async (scene) => {
