@@ -29,7 +29,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   [['installation:**/long/**'], { cpus: 0.6 }],
   [['release:**/meanings'], { cpus: 1 }],
   [['acceptance:**/long/**', 'release:**/long/**', 'runbooks:**/long/**'], { cpus: 0.4 }],
-  // These tests seldom wait, because pg_upgrade and the copies of the data compute all the time.
+  // With more than two of these on two CPUs, each takes several times as long.
   [['upgrade:**/long/**'], { cpus: 0.9 }],
   // These tests make network namespaces or mounts, or boot whole hosts.
   [

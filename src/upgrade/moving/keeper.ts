@@ -89,7 +89,7 @@ export class UpgradeKeeper {
   #ctlAskedAt: Instant | null = null
   /** The cutover or rollback that is under way, and when this leader first saw it. */
   #moving: { readonly step: number; readonly since: Instant } | null = null
-  /** The step for which the routers were asked to hold the clients, and how many transactions had not ended by then. */
+  /** The step for which the routers were asked to hold the clients, and what they answered. */
   #routerHold: { readonly step: number; readonly report: HoldReport } | null = null
   #slotsAdvancedAt: Instant | null = null
   #isAdvancingSlots = false
