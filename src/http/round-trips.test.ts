@@ -25,13 +25,14 @@ function setUp() {
   return { clock, trips, after }
 }
 
-test('a round trip rises only after three slow handshakes, falls after one quick one, and ignores jitter', async () => {
+test('a round trip rises only after three slow handshakes, falls with one quick one, and ignores jitter', async () => {
   const { after } = setUp()
   assert.equal(await after(0.4), 0)
   assert.equal(await after(300, 0.4), 0)
   assert.equal(await after(95, 80.6, 400), 80)
-  assert.equal(await after(84), 80)
-  assert.equal(await after(30), 30)
+  assert.equal(await after(84, 85, 83), 80)
+  assert.equal(await after(82, 30, 81), 30)
+  assert.equal(await after(29, 0.4), 0)
 })
 
 test('a silent member, a lost packet and a starved agent leave the round trip as it was', async () => {
@@ -40,6 +41,17 @@ test('a silent member, a lost packet and a starved agent leave the round trip as
   assert.equal(await after(null), 30)
   assert.equal(await after(1030, 1030, 1030, null), 30)
   assert.equal(await after(...Array.from({ length: 6 }, () => ({ ms: 690, starvedMs: 650 }))), 30)
+})
+
+test('on a starved host one short handshake shows that a member is near, and none raises its round trip', async () => {
+  const { trips, after } = setUp()
+  const starved = (...times: number[]) => times.map((ms) => ({ ms, starvedMs: ms - 0.5 }))
+  await after(...starved(28, 24, 36, 17, 15, 11))
+  assert.deepEqual(trips.byMember, {})
+  assert.equal(await after(...starved(22, 8.6, 23, 18, 19, 4.6)), 4)
+  assert.equal(await after(...starved(9, 9, 9, 9, 9, 9)), 4)
+  assert.equal(await after(26, 26, 26), 26)
+  assert.equal(await after(...starved(22, 8.6, 23, 18, 19, 20)), 8)
 })
 
 test('the round trip to a member whose key is gone counts for ten more minutes', async () => {

@@ -1,6 +1,7 @@
 import { connect } from 'node:net'
 import type { Member } from '../cluster/keys/member.ts'
 import { memberAddress } from '../cluster/reports/member-rows.ts'
+import { FAR_MS } from '../cluster/settings/default-replication.ts'
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import { type Clock, withBudget } from '../ports/clock.ts'
 import type { Job } from '../ports/scheduler.ts'
@@ -9,7 +10,7 @@ import { ADDRESS_ATTEMPT_MS } from './client.ts'
 const ATTEMPT_MS = 3000
 /** TCP repeats a lost first packet after this time, so a longer handshake does not show the distance. */
 const SYN_RETRANSMIT_MS = 1000
-/** A round trip counts as longer than before only if this many handshakes in a row show it. */
+/** A round trip counts as longer than before only if this many handshakes show it, and none is shorter. */
 const SAMPLES = 3
 /** A measurement is kept this long, also after the member's DCS key is gone, because an election still asks the server of a former leader. */
 const KEPT_MS = 600_000
@@ -58,23 +59,23 @@ export class RoundTrips {
   }
 
   /**
-   * One handshake suffices unless it is slower than the known value. A sample is discarded if a packet was lost, or if this agent had to wait for the
-   * CPU.
+   * No handshake is shorter than the round trip, so each can lower the known value. One can raise it only if no packet was lost and this agent did not
+   * wait for the CPU. A busy host may never have such a handshake, so any that shows a near member gives the first value.
    */
   async #measureOne(server: Server, signal: AbortSignal): Promise<void> {
-    const knownMs = this.#known.get(server.name)?.ms ?? 0
-    const samples: number[] = []
-    // This is also true before the first sample, because the minimum of an empty list is infinite.
-    const mayHaveRisen = (): boolean => samples.length < SAMPLES && Math.min(...samples) > knownMs + noiseMs(knownMs)
-    for (let attempts = 0; mayHaveRisen(); attempts++) {
-      if (attempts === 2 * SAMPLES) return
+    let leastMs = Number.POSITIVE_INFINITY
+    let undisturbed = 0
+    for (let attempts = 0; attempts < 2 * SAMPLES && undisturbed < SAMPLES && leastMs > noiseMs(0); attempts++) {
       const sample = await withBudget(this.#clock, ATTEMPT_MS, signal, (budget) =>
         this.#timeHandshake(server, this.#clock, budget.signal),
       )
-      if (sample === null) return
-      if (sample.ms < SYN_RETRANSMIT_MS && sample.starvedMs <= noiseMs(sample.ms)) samples.push(sample.ms)
+      if (sample === null) break
+      leastMs = Math.min(leastMs, sample.ms)
+      if (sample.ms < SYN_RETRANSMIT_MS && sample.starvedMs <= noiseMs(sample.ms)) undisturbed++
     }
-    const leastMs = Math.min(...samples)
+    const known = this.#known.get(server.name)
+    const knownMs = known?.ms ?? 0
+    if (undisturbed < SAMPLES && leastMs > (known ? knownMs + noiseMs(knownMs) : FAR_MS)) return
     const ms = Math.abs(leastMs - knownMs) <= noiseMs(knownMs) ? knownMs : Math.floor(leastMs)
     this.#known.set(server.name, { ms, at: this.#clock.now() })
   }

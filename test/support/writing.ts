@@ -55,8 +55,10 @@ export function backElsewhere(than: string, limitMs: number) {
 /** Waits until the `sync` key names every running standby, so that a failover can promote one. */
 export async function allVote(cluster: Cluster, limitMs: number): Promise<void> {
   await until('every standby is synchronous', limitMs, async () => {
-    const voters = (await cluster.rows()).filter(({ role }) => role === 'quorum_standby')
-    return voters.length === cluster.members.filter(({ isRunning }) => isRunning).length - 1
+    const rows = await cluster.rows()
+    const voters = rows.filter(({ role }) => role === 'quorum_standby')
+    if (voters.length === cluster.members.filter(({ isRunning }) => isRunning).length - 1) return true
+    throw new Error(JSON.stringify(rows))
   })
 }
 
