@@ -11,8 +11,6 @@ export interface HoldReport {
   readonly tookMs: number
   /** These routers do not hold their clients, because they did not answer or their attempt failed. */
   readonly unheld: readonly string[]
-  /** Those of them that did not answer, so that `open` lacks their transactions. */
-  readonly silent: readonly string[]
 }
 
 /** A primary that is about to stop reaches the routers through this interface. One `matriarch router` runs beside each pooler. */

@@ -189,7 +189,7 @@ export class Routing implements Routers, RoutingApi {
     const { clock } = this.#parts
     const begun = clock.now()
     const asked = this.#roster.present()
-    if (asked.length === 0 || limitMs <= 0) return { routers: 0, held: 0, open: 0, tookMs: 0, unheld: [], silent: [] }
+    if (asked.length === 0 || limitMs <= 0) return { routers: 0, held: 0, open: 0, tookMs: 0, unheld: [] }
     this.#handovers += 1
     this.#announcedAt = begun
     this.#answers.clear()
@@ -207,7 +207,6 @@ export class Routing implements Routers, RoutingApi {
       open: answers.reduce((sum, { open }) => sum + open, 0),
       tookMs: elapsedMs(begun, clock.now()),
       unheld: asked.filter((router) => (this.#answers.get(router)?.outcome ?? 'failed') === 'failed'),
-      silent: asked.filter((router) => !this.#answers.has(router)),
     }
   }
 

@@ -7,8 +7,8 @@ import { beginRestart } from '../requests/restart.ts'
 import { Scene } from '../testing/scene.ts'
 
 const OLD: OpenTransaction = { pid: 7, user: 'shop', application: 'psql', state: 'idle in transaction', ageMs: 9000 }
-const DOWN = { routers: 1, held: 0, open: 0, tookMs: 5, unheld: ['app1'], silent: [] }
-const BUSY = { routers: 1, held: 0, open: 2, tookMs: 5000, unheld: [], silent: [] }
+const DOWN = { routers: 1, held: 0, open: 0, tookMs: 5, unheld: ['app1'] }
+const BUSY = { routers: 1, held: 0, open: 2, tookMs: 5000, unheld: [] }
 
 /** Asks a leader for a switchover, and returns when the action has ended. */
 async function asked(request: object, config: object, scene: (s: Scene) => void = () => {}): Promise<Scene> {

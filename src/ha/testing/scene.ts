@@ -135,7 +135,7 @@ export class Scene {
   }
   openTransactions: readonly OpenTransaction[] = []
   /** What the routers report when they are asked to hold their clients. */
-  held: HoldReport = { routers: 1, held: 1, open: 0, tookMs: 5, unheld: [], silent: [] }
+  held: HoldReport = { routers: 1, held: 1, open: 0, tookMs: 5, unheld: [] }
   /** The fake poolers, which record what they are asked to do. */
   readonly routers: Routers = {
     present: ['app1'],

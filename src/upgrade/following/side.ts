@@ -207,6 +207,12 @@ export async function readCopyPosition(server: Server): Promise<string | null> {
   return queryValue(server, `SELECT ${SIDE_COMMENT}::jsonb->>'position' AS position`)
 }
 
+export async function countClientTransactions(server: Server, leastAgeMs: number): Promise<number> {
+  const sql = `SELECT count(*) AS transactions FROM pg_catalog.pg_stat_activity
+    WHERE ${IS_CLIENT_SESSION} AND client_port IS NOT NULL AND xact_start <= pg_catalog.clock_timestamp() - ${leastAgeMs} * interval '1 ms'`
+  return Number(await queryValue(server, sql))
+}
+
 /**
  * Makes sure that a cluster that was closed to clients has none left, and terminates those that connected at the last moment.
  * @returns a flushed LSN after everything that they have written. It is `null` if some sessions have not ended yet, if a prepared transaction

@@ -38,7 +38,8 @@ function agent(section: JsonObject, scope: string) {
     step: 1,
     follows: true,
     transactions: 0,
-    silent: [] as string[],
+    unheld: [] as string[],
+    longTransactions: 0,
   }
   const keeper = new UpgradeKeeper({
     clock,
@@ -64,14 +65,7 @@ function agent(section: JsonObject, scope: string) {
     routers: {
       hold: async () => {
         done.push('hold')
-        return {
-          routers: 1,
-          held: 1,
-          open: world.transactions,
-          tookMs: 1,
-          unheld: ['haproxy', ...world.silent],
-          silent: world.silent,
-        }
+        return { routers: 1, held: 1, open: world.transactions, tookMs: 1, unheld: world.unheld }
       },
       release: () => void done.push('release'),
     },
@@ -79,6 +73,7 @@ function agent(section: JsonObject, scope: string) {
       rows: async (_database, sql) => {
         if (sql.includes('AS enabled'))
           return [[JSON.stringify({ step: world.step, open: world.isOpen }), String(world.follows)]]
+        if (sql.includes('AS transactions')) return [[String(world.longTransactions)]]
         const told = /'step', (\d+), 'open', (true|false)/.exec(sql)
         if (told) {
           Object.assign(world, { step: Number(told[1]), isOpen: told[2] === 'true' })
@@ -164,15 +159,19 @@ test('an open transaction keeps the old cluster from being closed to clients, un
   }
 })
 
-test('a router that has not answered may have open transactions, so only a forced cutover closes the old cluster', async () => {
-  for (const endsThem of [false, true]) {
+test('a router that does not hold its clients stops a cutover only if the server shows a long transaction, and not a forced one', async () => {
+  for (const [longTransactions, endsThem, closes] of [
+    [0, false, true],
+    [2, false, false],
+    [2, true, true],
+  ] as const) {
     const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
     world.record = { ...moveBegun(RECORD), patience: { waitMs: 1000, endsThem } }
-    world.silent = ['app1']
+    Object.assign(world, { unheld: ['app1'], longTransactions })
     const { ok, text } = await keeper.applyRecord(signal)
-    assert.equal(ok, endsThem)
-    assert.match(text, endsThem ? /is closed/ : /app1 did not answer/)
-    assert.deepEqual(done, endsThem ? ['hold', 'close'] : ['hold'])
+    assert.equal(ok, closes)
+    assert.match(text, closes ? /is closed/ : /still open \(2\), and clients do not wait at app1/)
+    assert.deepEqual(done, closes ? ['hold', 'close'] : ['hold'])
   }
 })
 

@@ -62,6 +62,7 @@ const CTL_QUIET_MS = 500
 const ABANDONED_MS = 10_000
 /** How open transactions are treated if the upgrade record does not say. */
 const DEFAULT_TRANSACTION_POLICY: OpenTransactionPolicy = { waitMs: 1000, endsThem: false }
+const LONG_TRANSACTION_MS = 1000
 const CHECK_LIMIT_MS = 5000
 /**
  * The slots of a cluster that is closed to clients are advanced this often, because a slot without a reader retains all WAL. That WAL is decoded
@@ -361,10 +362,14 @@ export class UpgradeKeeper {
       this.#routerHold = { step, report: await this.#parts.routers.hold('upgrade', patience.waitMs, signal) }
     }
     if (patience.endsThem) return null
-    const { open, silent } = this.#routerHold.report
-    const advice = 'Try again, wait longer with --limit, or end them with --force'
-    if (open > 0) return `transactions are still open (${open}). ${advice}`
-    return silent.length > 0 ? `${silent.join(', ')} did not answer, so transactions may be open. ${advice}` : null
+    const { open, unheld } = this.#routerHold.report
+    if (open > 0)
+      return `transactions are still open (${open}). Try again, wait longer with --limit, or end them with --force`
+    if (unheld.length === 0) return null
+    // Such a router has not counted its transactions, and lets new ones begin, so the short ones cannot be awaited.
+    const long = await this.#parts.server.transactionsOlderThan(Math.min(patience.waitMs, LONG_TRANSACTION_MS))
+    if (long === 0) return null
+    return `transactions are still open (${long}), and clients do not wait at ${unheld.join(', ')}. Try again, or end them with --force`
   }
 
   /**

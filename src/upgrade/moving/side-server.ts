@@ -12,6 +12,7 @@ import { skipOwnWal } from '../following/local-writes.ts'
 import { readSequences, type Sequences, setSequences } from '../following/sequences.ts'
 import {
   closedPosition,
+  countClientTransactions,
   finalClientLsn,
   hasNewLeader,
   type ObservedSideState,
@@ -42,6 +43,8 @@ export interface SideServer {
   skipOwnWal(record: UpgradeRecord): Promise<void>
   /** An LSN before which this closed cluster has written only what it received from the other one; `null` if that is not certain. */
   closedPosition(step: number): Promise<string | null>
+  /** How many transactions of clients have been open for this long. Closing the cluster would end them. */
+  transactionsOlderThan(ageMs: number): Promise<number>
   /** Ends the remaining client sessions of a closed cluster, and returns an LSN after all their writes; `null` until that is possible. */
   lastPosition(step: number): Promise<string | null>
   /** Names the subscriptions and standbys that have not reached this LSN; `null` if all have. */
@@ -64,6 +67,7 @@ export function sideServer(server: Server): SideServer {
     setHosts: ({ slots }, hosts) => setHosts(server, slots, hosts),
     skipOwnWal: ({ step, slots }) => skipOwnWal(server, slots, step),
     closedPosition: (step) => closedPosition(server, step),
+    transactionsOlderThan: (ageMs) => countClientTransactions(server, ageMs),
     lastPosition: (step) => finalClientLsn(server, step),
     laggards: ({ slots }, position) => laggards(server, slots, position),
     followers: ({ slots }) => subscriptionStates(server, slots),

@@ -103,7 +103,7 @@ export const FAILURES: Failures<Ports> = {
   },
   send: { ...gives({ kind: 'refused', reason }, 'signal'), isRemote: true },
   // The wait of `hold` has the caller's limit, and the simulated router already fails to answer at times.
-  routers: { hold: gives({ routers: 1, held: 0, open: 0, tookMs: 0, unheld: ['app1'], silent: [] }, 'never') },
+  routers: { hold: gives({ routers: 1, held: 0, open: 0, tookMs: 0, unheld: ['app1'] }, 'never') },
   // The guards keep their files in memory. Only a required watchdog makes `activate` fail: a lease guard that does not start is just reported.
   fence: {
     activate: { ...gives(false, GUARD_START_MS), late: true },

@@ -81,6 +81,7 @@ export class Database {
         await run('skipOwnWal', () => (this.slot = Math.max(this.slot, end)))
       },
       closedPosition: (step) => run('closedPosition', position(step)),
+      transactionsOlderThan: () => run('transactionsOlderThan', () => 0),
       lastPosition: (step) => run('lastPosition', position(step)),
       laggards: ({ step }, end) =>
         run('laggards', () => (this.slot < Number(end) || this.#standby.step <= step ? 'follower or standby' : null)),

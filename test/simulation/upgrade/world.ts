@@ -97,7 +97,7 @@ export class UpgradeWorld {
       tree: async () => this.#tree(process),
       server: this.#server(process, side),
       routers: {
-        hold: async () => ({ routers: 0, held: 0, open: 0, tookMs: 0, unheld: [], silent: [] }),
+        hold: async () => ({ routers: 0, held: 0, open: 0, tookMs: 0, unheld: [] }),
         release: () => {},
       },
       onChange: () => {},

@@ -31,7 +31,7 @@ export class SimRouters implements Routers {
 
   async hold(because: HandoverReason, limitMs: number, signal: AbortSignal): ReturnType<Routers['hold']> {
     const asked = this.present
-    if (asked.length === 0 || limitMs <= 0) return { routers: 0, held: 0, open: 0, tookMs: 0, unheld: [], silent: [] }
+    if (asked.length === 0 || limitMs <= 0) return { routers: 0, held: 0, open: 0, tookMs: 0, unheld: [] }
     const begun = this.#clock.now()
     const { name, incarnations } = this.#host
     this.#handovers += 1
@@ -46,8 +46,7 @@ export class SimRouters implements Routers {
     await this.#clock.sleep(limitMs, answered.signal)
     const isHeld = this.#answered === null
     done()
-    const unheld = isHeld ? [] : asked
-    return { routers: 1, held: isHeld ? 1 : 0, open: 0, tookMs: this.#clock.now() - begun, unheld, silent: unheld }
+    return { routers: 1, held: isHeld ? 1 : 0, open: 0, tookMs: this.#clock.now() - begun, unheld: isHeld ? [] : asked }
   }
 
   answer({ handover }: HoldAnswer): void {

@@ -45,13 +45,13 @@ told(
   },
 )
 
-told('a cutover is called off if a router does not answer, and its transactions can still commit', async (scene) => {
+told('a transaction behind a silent router calls a cutover off, and can still commit', async (scene) => {
   const router = scene.pooler.router ?? assert.fail()
   const open = await Session.open(scene.pooler.address, LIMIT_MS)
   await open.query('BEGIN; INSERT INTO tenants VALUES (3)')
   router.signal('SIGSTOP')
   try {
-    await ends(scene.newer.upgrade('switch', '--limit', '4'), 1, /Clients stay on orders: .*router-\d+ did not answer/)
+    await ends(scene.newer.upgrade('switch', '--limit', '4'), 1, /Clients stay on orders: .*do not wait at router-\d+/)
   } finally {
     router.signal('SIGCONT')
   }
@@ -71,6 +71,18 @@ told(
     await nothingIsLost(scene)
   },
 )
+
+told('a silent router without a long transaction does not stop a cutover', async (scene) => {
+  const router = scene.pooler.router ?? assert.fail()
+  router.signal('SIGSTOP')
+  try {
+    await ends(scene.newer.upgrade('switch', '--limit', '8'), 1, /is open, but .* have not arrived: router-\d+/)
+  } finally {
+    router.signal('SIGCONT')
+  }
+  await ends(scene.newer.upgrade('back', '--limit', '8'), 0, /Success/)
+  await nothingIsLost(scene)
+})
 
 told(
   'a replica of the new cluster that has not replayed the WAL of upgrade switch, and has not received the WAL of the following upgrade back, is not promoted when its leader is lost',
