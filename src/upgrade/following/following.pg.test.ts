@@ -7,7 +7,7 @@ import { SESSION_OPTIONS, type Server } from '../server.ts'
 import { areDefinitionsEqual, compareSides } from './compare.ts'
 import { prepareSource, setPassword } from './following.ts'
 import { readSequences, setSequences } from './sequences.ts'
-import { copyDatabasePrivileges, finalClientLsn, setSide } from './side.ts'
+import { copyDatabasePrivileges, countClientTransactions, finalClientLsn, setSide } from './side.ts'
 
 let clusters: TestCluster[] = []
 
@@ -280,4 +280,18 @@ test('the two clusters are compared without md5(), which raises an error in FIPS
   } finally {
     for (const database of ['postgres', 'shop']) await onBoth(database, rename('forbidden', 'md5'))
   }
+})
+
+test("old transactions of clients are counted, the agent's are not, and without track_activities those that have written are", async () => {
+  const [client, agent, untracked] = [
+    await connect(0, { user: 'app' }),
+    await connect(0, { user: 'postgres', application_name: 'Matriarch checkup' }),
+    await connect(0, { user: 'postgres', options: '-c track_activities=off' }),
+  ]
+  const counts = async () => [await countClientTransactions(old, 0), await countClientTransactions(old, 3_600_000)]
+  for (const session of [client, agent, untracked]) await session.query('BEGIN')
+  assert.deepEqual(await counts(), [1, 0])
+  await untracked.query('SELECT txid_current()')
+  assert.deepEqual(await counts(), [2, 1])
+  for (const session of [client, agent, untracked]) await session.end()
 })

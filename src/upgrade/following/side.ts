@@ -207,9 +207,11 @@ export async function readCopyPosition(server: Server): Promise<string | null> {
   return queryValue(server, `SELECT ${SIDE_COMMENT}::jsonb->>'position' AS position`)
 }
 
+/** Without `track_activities` no age is known, so every transaction that has written counts. */
 export async function countClientTransactions(server: Server, leastAgeMs: number): Promise<number> {
   const sql = `SELECT count(*) AS transactions FROM pg_catalog.pg_stat_activity
-    WHERE ${IS_CLIENT_SESSION} AND client_port IS NOT NULL AND xact_start <= pg_catalog.clock_timestamp() - ${leastAgeMs} * interval '1 ms'`
+    WHERE ${IS_CLIENT_SESSION} AND client_port IS NOT NULL AND application_name !~ '^Matriarch '
+    AND coalesce(xact_start <= pg_catalog.clock_timestamp() - ${leastAgeMs} * interval '1 ms', backend_xid IS NOT NULL)`
   return Number(await queryValue(server, sql))
 }
 

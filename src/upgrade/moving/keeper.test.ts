@@ -38,7 +38,8 @@ function agent(section: JsonObject, scope: string) {
     step: 1,
     follows: true,
     transactions: 0,
-    unheld: [] as string[],
+    routers: 1,
+    held: 1,
     longTransactions: 0,
   }
   const keeper = new UpgradeKeeper({
@@ -65,7 +66,7 @@ function agent(section: JsonObject, scope: string) {
     routers: {
       hold: async () => {
         done.push('hold')
-        return { routers: 1, held: 1, open: world.transactions, tookMs: 1, unheld: world.unheld }
+        return { routers: world.routers, held: world.held, open: world.transactions, tookMs: 1, unheld: [] }
       },
       release: () => void done.push('release'),
     },
@@ -167,11 +168,21 @@ test('a router that does not hold its clients stops a cutover only if the server
   ] as const) {
     const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
     world.record = { ...moveBegun(RECORD), patience: { waitMs: 1000, endsThem } }
-    Object.assign(world, { unheld: ['app1'], longTransactions })
+    Object.assign(world, { held: 0, longTransactions })
     const { ok, text } = await keeper.applyRecord(signal)
     assert.equal(ok, closes)
-    assert.match(text, closes ? /is closed/ : /still open \(2\), and clients do not wait at app1/)
+    assert.match(text, closes ? /is closed/ : /still open \(2\), and clients wait at only 0 of 1 routers/)
     assert.deepEqual(done, closes ? ['hold', 'close'] : ['hold'])
+  }
+})
+
+test('a long transaction also stops the next try, when its silent router counts as gone, but not a cluster without routers', async () => {
+  for (const routersAtFirst of [1, 0]) {
+    const { keeper, world } = agent(printUpgradeRecord(RECORD), 'orders')
+    Object.assign(world, { record: moveBegun(RECORD), routers: routersAtFirst, held: 0, longTransactions: 1 })
+    assert.equal((await keeper.applyRecord(signal)).ok, routersAtFirst === 0)
+    Object.assign(world, { record: moveBegun(moveCalledOff(world.record)), routers: 0 })
+    assert.equal((await keeper.applyRecord(signal)).ok, routersAtFirst === 0)
   }
 })
 

@@ -92,6 +92,8 @@ export class UpgradeKeeper {
   #moving: { readonly step: number; readonly since: Instant } | null = null
   /** The step for which the routers were asked to hold the clients, and what they answered. */
   #routerHold: { readonly step: number; readonly report: HoldReport } | null = null
+  /** A silent router soon counts as gone, but its pooler's transactions are still there at the next try. */
+  #mostRouters = 0
   #slotsAdvancedAt: Instant | null = null
   #isAdvancingSlots = false
   #lastLogged = ''
@@ -361,15 +363,16 @@ export class UpgradeKeeper {
     if (this.#routerHold?.step !== step) {
       this.#routerHold = { step, report: await this.#parts.routers.hold('upgrade', patience.waitMs, signal) }
     }
+    const { routers, held, open } = this.#routerHold.report
+    this.#mostRouters = Math.max(this.#mostRouters, routers)
     if (patience.endsThem) return null
-    const { open, unheld } = this.#routerHold.report
     if (open > 0)
       return `transactions are still open (${open}). Try again, wait longer with --limit, or end them with --force`
-    if (unheld.length === 0) return null
-    // Such a router has not counted its transactions, and lets new ones begin, so the short ones cannot be awaited.
-    const long = await this.#parts.server.transactionsOlderThan(Math.min(patience.waitMs, LONG_TRANSACTION_MS))
+    if (held === this.#mostRouters) return null
+    // A router that holds no clients counts no transactions and lets new ones begin, so the short ones cannot be awaited.
+    const long = await this.#parts.server.transactionsOlderThan(LONG_TRANSACTION_MS)
     if (long === 0) return null
-    return `transactions are still open (${long}), and clients do not wait at ${unheld.join(', ')}. Try again, or end them with --force`
+    return `transactions are still open (${long}), and clients wait at only ${held} of ${this.#mostRouters} routers. Try again, or end them with --force`
   }
 
   /**

@@ -51,7 +51,8 @@ told('a transaction behind a silent router calls a cutover off, and can still co
   await open.query('BEGIN; INSERT INTO tenants VALUES (3)')
   router.signal('SIGSTOP')
   try {
-    await ends(scene.newer.upgrade('switch', '--limit', '4'), 1, /Clients stay on orders: .*do not wait at router-\d+/)
+    for (let tries = 0; tries < 2; tries++)
+      await ends(scene.newer.upgrade('switch', '--limit', '4'), 1, /Clients stay on orders: .*only 0 of 1 routers/)
   } finally {
     router.signal('SIGCONT')
   }
