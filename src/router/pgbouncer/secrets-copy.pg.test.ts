@@ -68,7 +68,9 @@ test("a PgBouncer before 1.19 admits new roles to new databases by the router's 
   }
 
   await server.sql('CREATE DATABASE wiki')
-  await server.sql(`CREATE ROLE boss LOGIN CREATEROLE PASSWORD 'x'; CREATE ROLE "two\nlines" LOGIN PASSWORD 'x';
+  // From PostgreSQL 19 on, CREATE ROLE refuses a line break in a name.
+  await server.sql(`CREATE ROLE boss LOGIN CREATEROLE PASSWORD 'x'; CREATE ROLE two LOGIN PASSWORD 'x';
+    UPDATE pg_authid SET rolname = 'two\nlines' WHERE rolname = 'two';
     CREATE ROLE "New ""one" LOGIN PASSWORD 'first'; CREATE ROLE other LOGIN PASSWORD 'x'`)
   await until(async () => logsIn('New "one', 'first'), 'the new role logs in', LIMIT_MS)
   assert.doesNotMatch(readFileSync(copyPath(include), 'utf8'), /"boss|"two/)
