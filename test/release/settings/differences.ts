@@ -18,6 +18,12 @@ export const CORRECTIONS: readonly Difference[] = [
       'pg_settings shows this restart from the first reload on, which in both releases may or may not follow the start. The REST API reports it from the start.',
     dependsOnTiming: true,
   },
+  {
+    scenarios: ['standby-cluster'],
+    change: /^a slot \| n2 effect: (nothing -> reload|reload -> nothing)$/,
+    reason: 'If that first reload has not followed the start, both releases make it at the next change.',
+    dependsOnTiming: true,
+  },
 ]
 
 /** From Patroni 4.1 to release 5.6.0. */
