@@ -81,13 +81,19 @@ test("a PgBouncer before 1.19 admits new roles to new databases by the router's 
   await until(async () => logsIn('New "one', 'second'), 'the new password works', LIMIT_MS)
   assert.deepEqual([await logsIn('New "one', 'first'), await logsIn('other', 'x')], [false, false])
 
-  // PostgreSQL stores a secret with a salt of any length, and PgBouncer stops reading its file at such a line.
+  // Before 18, any role can store a secret with a salt of any length, and PgBouncer stops reading its file at such a line.
   const key = `${'A'.repeat(43)}=`
-  await server.sql(`CREATE ROLE "A salty" LOGIN PASSWORD 'SCRAM-SHA-256$4096:${'A'.repeat(4000)}$${key}:${key}';
+  await server.sql(`CREATE ROLE "A salty" LOGIN;
+    UPDATE pg_authid SET rolpassword = 'SCRAM-SHA-256$4096:${'A'.repeat(4000)}$${key}:${key}' WHERE rolname = 'A salty';
     CREATE ROLE later LOGIN PASSWORD 'x'; DROP ROLE other`)
   await until(async () => logsIn('later', 'x'), 'a role after an overlong secret logs in', LIMIT_MS)
   await server.sql('DROP ROLE later')
   await until(async () => !(await logsIn('later', 'x')), 'a dropped role is refused', LIMIT_MS)
+  await until(async () => !readFileSync(copyPath(include), 'utf8').includes('"later"'), 'its line is gone', LIMIT_MS)
+  assert.equal(await logsIn('later', 'x'), false)
+
+  await server.sql(`CREATE ROLE later LOGIN PASSWORD 'y'`)
+  await until(async () => logsIn('later', 'y'), 'a role of the same name logs in', LIMIT_MS)
 
   appendFileSync(users, '"boss" "x"\n')
   await until(async () => logsIn('boss', 'x'), "the DBA's line counts", LIMIT_MS)

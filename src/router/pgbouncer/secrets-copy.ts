@@ -21,6 +21,8 @@ const EVERY_MS = 2000
 /** Any role can store an overlong secret for itself, and PgBouncer would ignore all lines from there on. */
 const SECRETS = `SELECT usename, passwd FROM pg_catalog.pg_roles, ${ROUTER_LOGIN.function}(rolname::text)
   WHERE rolcanlogin AND rolname !~ '[[:cntrl:]]' AND passwd ~ '^[!-~]{1,255}$' ORDER BY 1`
+/** No password has this secret. */
+const VOID_SECRET = `SCRAM-SHA-256$4096:AAAA$${'A'.repeat(43)}=:${'A'.repeat(43)}=`
 
 export const copyPath = (include: string): string => `${include}.users`
 
@@ -57,6 +59,17 @@ export async function putCopy(
   return true
 }
 
+/** PgBouncer 1.26 keeps admitting a role whose line has only been removed. So for one round such a role gets a line with a void secret. */
+function voidLines(before: string, now: string): string {
+  const roleOf = (line: string): string => line.slice(0, line.lastIndexOf(' '))
+  const roles = new Set(now.split('\n').map(roleOf))
+  return before
+    .split('\n')
+    .filter((line) => !roles.has(roleOf(line)) && !line.includes(VOID_SECRET))
+    .map((line) => `${roleOf(line)} "${VOID_SECRET}"\n`)
+    .join('')
+}
+
 /** Keeps the file up to date, if there is one. While the lookup fails, as without a primary, the known roles can still log in. */
 export async function keepSecretsCopy(
   { socket, include, lookup }: { readonly socket: string; readonly include: string; readonly lookup?: Lookup },
@@ -83,7 +96,7 @@ export async function keepSecretsCopy(
       client ??= await logInForLookup(socket, lookup)
       const { rows } = await client.query<{ usename: string; passwd: string }>(SECRETS)
       const secrets = rows.map(({ usename, passwd }) => `${authLine(usename, passwd)}\n`).join('')
-      await put({ ...copy, secrets })
+      await put({ ...copy, secrets: voidLines(copy.secrets, secrets) + secrets })
       lastError = ''
     } catch (error) {
       client?.end().catch(() => undefined)
