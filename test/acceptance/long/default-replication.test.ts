@@ -177,7 +177,7 @@ scene(
     // Until it has measured its distance, n2 is tagged `nosync`, and a cluster with only such a standby is not converted.
     await until('n2 consents, and knows that it is near', 2 * LIMIT_MS, async () => {
       const key = await stored(cluster, 'members/n2')
-      return key['sync_conversion'] === 'ready' && key['tags'] === undefined
+      return key['state'] === 'running' && key['sync_conversion'] === 'ready' && key['tags'] === undefined
     })
     const writer = await Writer.start(cluster, { everyMs: 50 })
     await cluster.member('n2').killHost()
