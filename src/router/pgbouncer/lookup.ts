@@ -73,7 +73,8 @@ export const authLine = (role: string, password: string): string =>
   [role, password].map((text) => `"${text.replaceAll('"', '""')}"`).join(' ')
 
 /** The role name in a line of `auth_file`, which has the form `"name" "password"`. */
-const roleInLine = (line: string): string | undefined => /^\s*"((?:[^"]|"")*)"/.exec(line)?.[1]?.replaceAll('""', '"')
+export const roleInLine = (line: string): string | undefined =>
+  /^\s*"((?:[^"]|"")*)"/.exec(line)?.[1]?.replaceAll('""', '"')
 
 /**
  * Gives the lookup role its line in `auth_file`, and leaves the other lines alone. The line has the password itself, because PgBouncer cannot log

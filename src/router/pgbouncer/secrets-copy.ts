@@ -12,7 +12,7 @@ import { putFile } from '../../files/put-file.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { withConsole } from './console.ts'
-import { authLine, type Lookup, logInForLookup } from './lookup.ts'
+import { authLine, type Lookup, logInForLookup, roleInLine } from './lookup.ts'
 
 const HEAD =
   '; Written by matriarch router, which replaces this file. Add your lines to the file that "source" names.\n'
@@ -61,12 +61,12 @@ export async function putCopy(
 
 /** PgBouncer 1.26 keeps admitting a role whose line has only been removed. So for one round such a role gets a line with a void secret. */
 function voidLines(before: string, now: string): string {
-  const roleOf = (line: string): string => line.slice(0, line.lastIndexOf(' '))
-  const roles = new Set(now.split('\n').map(roleOf))
+  const roles = new Set(now.split('\n').map(roleInLine))
   return before
     .split('\n')
-    .filter((line) => !roles.has(roleOf(line)) && !line.includes(VOID_SECRET))
-    .map((line) => `${roleOf(line)} "${VOID_SECRET}"\n`)
+    .filter((line) => !line.includes(VOID_SECRET))
+    .map(roleInLine)
+    .flatMap((role) => (role === undefined || roles.has(role) ? [] : `${authLine(role, VOID_SECRET)}\n`))
     .join('')
 }
 
